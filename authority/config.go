@@ -19,12 +19,12 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/monitor/webhook"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/textfile"
-	"github.com/forgeyard/concurrency/shared/tracing/otlp"
+	"github.com/forgeyard/concurrency/shared/telemetry/tracing/otlp"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
+	"github.com/forgeyard/concurrency/shared/text/textfile"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // EnvPrefix starts the environment variables of the configuration.

@@ -16,17 +16,17 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/textfile"
+	"github.com/forgeyard/concurrency/shared/text/textfile"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // DevTenant is the tenant that dev's join token enrols nodes for.
-const DevTenant = places.DevTenant
+const DevTenant = defaultpath.DevTenant
 
 const (
 	devUses  = 10000
@@ -117,7 +117,7 @@ func (d *Dev) Dir() string { return d.dir }
 
 // OperatorConfig returns the path of the file that says how operators reach the
 // authority.
-func (d *Dev) OperatorConfig() string { return d.pathInDir(places.OperatorFile) }
+func (d *Dev) OperatorConfig() string { return d.pathInDir(defaultpath.OperatorFile) }
 
 // AdminTokenFile returns the file with the token of the user dev-admin.
 func (d *Dev) AdminTokenFile() string { return d.pathInDir("admin.token") }
@@ -212,7 +212,7 @@ func (d *Dev) readOrCreateSecret(path, fresh string) (string, error) {
 // Announce writes the operator's configuration, the addresses for the next start,
 // and then ready.json.
 func (d *Dev) Announce(at Addresses) error {
-	r := places.DevAuthority{
+	r := defaultpath.DevAuthority{
 		Nodes:          at.Nodes,
 		People:         at.People,
 		Ops:            at.Ops,
@@ -233,12 +233,12 @@ func (d *Dev) Announce(at Addresses) error {
 	if err := errors.Join(d.saveAddresses(at), d.saveSiteName()); err != nil {
 		return err
 	}
-	return writeJSON(d.pathInDir(places.ReadyFile), r)
+	return writeJSON(d.pathInDir(defaultpath.ReadyFile), r)
 }
 
 // Withdraw removes ready.json, so that nobody reads an old one.
 func (d *Dev) Withdraw() error {
-	err := os.Remove(d.pathInDir(places.ReadyFile))
+	err := os.Remove(d.pathInDir(defaultpath.ReadyFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -296,7 +296,7 @@ func (a *Addresses) fieldPointers() []*string { return []*string{&a.Nodes, &a.Pe
 // find the authority after a restart. Call it before Announce. An address that a flag
 // names, such as listen-nodes, has no former one.
 func (d *Dev) Former(flagged func(name string) bool) ([]Addresses, error) {
-	text, err := os.ReadFile(d.pathInDir(places.AddressesFile))
+	text, err := os.ReadFile(d.pathInDir(defaultpath.AddressesFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -305,7 +305,7 @@ func (d *Dev) Former(flagged func(name string) bool) ([]Addresses, error) {
 		err = json.Unmarshal(text, &kept)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read %s, the addresses of the last start: %w", d.pathInDir(places.AddressesFile), err)
+		return nil, fmt.Errorf("read %s, the addresses of the last start: %w", d.pathInDir(defaultpath.AddressesFile), err)
 	}
 	for i, flag := range []string{"listen-nodes", "listen-people", "listen-ops"} {
 		if flagged(flag) {
@@ -327,7 +327,7 @@ func (d *Dev) saveAddresses(at Addresses) error {
 			*next.fieldPointers()[i], *next.Instead.fieldPointers()[i] = *former, now
 		}
 	}
-	return writeJSON(d.pathInDir(places.AddressesFile), next)
+	return writeJSON(d.pathInDir(defaultpath.AddressesFile), next)
 }
 
 // devSiteFile has the name of the site that served last.

@@ -10,7 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/webhook"
-	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 )
 
 // DoctorConfig says from when on the health checks report something.

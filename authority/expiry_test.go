@@ -18,7 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // certified returns a configuration whose server certificate ends after a day and

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/join"
-	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 )
 
 func TestAJoinRuleThatFixesNoOwnerFailsTheCheckAndStopsNoServer(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
-	"github.com/forgeyard/concurrency/authority/store/enlist"
+	"github.com/forgeyard/concurrency/authority/store/restorecheck"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // useEmptyStore changes the configuration to a new store, and keeps keys and restore marker.
@@ -28,7 +28,7 @@ func (s *testSite) useEmptyStore(kind string) {
 }
 
 // startRefused returns why the authority does not start.
-func (s *testSite) startRefused() *enlist.ForeignStoreError {
+func (s *testSite) startRefused() *restorecheck.ForeignStoreError {
 	s.t.Helper()
 	a, err := New(s.cfg, zap.NewNop())
 	require.NoError(s.t, err)
@@ -39,7 +39,7 @@ func (s *testSite) startRefused() *enlist.ForeignStoreError {
 		s.t.Fatal("the authority serves")
 	case err = <-done:
 	}
-	var refusal *enlist.ForeignStoreError
+	var refusal *restorecheck.ForeignStoreError
 	require.ErrorAs(s.t, err, &refusal)
 	require.ErrorContains(s.t, err, s.cfg.Store.restoreMarkerPath())
 	return refusal

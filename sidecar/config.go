@@ -11,14 +11,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/domain"
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/tracing/otlp"
+	"github.com/forgeyard/concurrency/shared/telemetry/tracing/otlp"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
@@ -225,8 +225,8 @@ func (c Config) validateListeners(p *conffile.Problems) {
 			p.Addf("ops.listen", "%q: must read host:port", c.Ops.Listen)
 		}
 	}
-	if len(c.Socket()) > places.MaxSocketPath {
-		p.Addf("local.socket", "%q: a socket's path must have at most %d characters", c.Socket(), places.MaxSocketPath)
+	if len(c.Socket()) > defaultpath.MaxSocketPath {
+		p.Addf("local.socket", "%q: a socket's path must have at most %d characters", c.Socket(), defaultpath.MaxSocketPath)
 	}
 }
 

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // DevOptions configure a sidecar for the dev authority of this machine.
@@ -21,24 +21,24 @@ type DevOptions struct {
 }
 
 // Dev completes cfg for the authority that serves from o.Authority. It fails with
-// places.ErrNotServing when none does.
-func Dev(o DevOptions, cfg *Config) (places.DevAuthority, error) {
+// defaultpath.ErrNotServing when none does.
+func Dev(o DevOptions, cfg *Config) (defaultpath.DevAuthority, error) {
 	if err := addDevProviders(o.Providers, cfg); err != nil {
-		return places.DevAuthority{}, err
+		return defaultpath.DevAuthority{}, err
 	}
 	dir, err := filepath.Abs(o.Authority)
 	if err != nil {
-		return places.DevAuthority{}, err
+		return defaultpath.DevAuthority{}, err
 	}
-	a, err := places.FindDev(dir)
+	a, err := defaultpath.FindDev(dir)
 	if err != nil {
 		return a, err
 	}
 	if cfg.DataDir, err = filepath.Abs(cmp.Or(o.DataDir, cfg.DataDir, filepath.Join(dir, "sidecar"))); err != nil {
 		return a, err
 	}
-	if socket := cfg.Socket(); len(socket) > places.MaxSocketPath {
-		return a, cmdline.Usagef("--data-dir %q: is too long for the socket in it, which must have at most %d characters: name a shorter directory", cfg.DataDir, places.MaxSocketPath)
+	if socket := cfg.Socket(); len(socket) > defaultpath.MaxSocketPath {
+		return a, cmdline.Usagef("--data-dir %q: is too long for the socket in it, which must have at most %d characters: name a shorter directory", cfg.DataDir, defaultpath.MaxSocketPath)
 	}
 	cfg.Authority = AuthorityConfig{Addresses: []string{a.Nodes}, PeopleAddress: a.People, CAFile: a.CA, JoinTokenFile: a.JoinTokenFile}
 	cfg.Node = cmp.Or(o.Node, cfg.Node, defaultDevNodeName(cfg.DataDir))
@@ -96,7 +96,7 @@ func (c Config) FirstCommand() string {
 	}
 	p := c.Providers[0]
 	if p.isRaw() {
-		return `echo "$FORGEYARD_ADDR_` + places.Variable(p.Name) + `"`
+		return `echo "$FORGEYARD_ADDR_` + defaultpath.Variable(p.Name) + `"`
 	}
-	return `curl --fail-with-body -X PUT -d v41 "$FORGEYARD_URL_` + places.Variable(p.Name) + `/prod"`
+	return `curl --fail-with-body -X PUT -d v41 "$FORGEYARD_URL_` + defaultpath.Variable(p.Name) + `/prod"`
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/sidecar"
 )
 
@@ -21,7 +21,7 @@ func devAuthority(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(func() { l.Close() })
-	write(t, filepath.Join(dir, places.ReadyFile), places.DevAuthority{
+	write(t, filepath.Join(dir, defaultpath.ReadyFile), defaultpath.DevAuthority{
 		Nodes:         "127.0.0.1:1",
 		People:        "127.0.0.1:2",
 		Ops:           l.Addr().String(),
@@ -46,7 +46,7 @@ func TestDevMakesAWholeConfiguration(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, cfg.Validate())
 	require.Equal(t, filepath.Join(dir, "sidecar"), cfg.DataDir)
-	require.Equal(t, places.DevSocket(dir), cfg.Socket())
+	require.Equal(t, defaultpath.DevSocket(dir), cfg.Socket())
 	require.Equal(t, `curl --fail-with-body -X PUT -d v41 "$FORGEYARD_URL_PLANS/prod"`, cfg.FirstCommand())
 	cfg.Providers = cfg.Providers[1:]
 	require.Equal(t, `echo "$FORGEYARD_ADDR_DB"`, cfg.FirstCommand())
@@ -89,7 +89,7 @@ func TestDevSaysWhatIsWrongWithAProvider(t *testing.T) {
 		cfg := sidecar.DefaultConfig()
 		_, err := sidecar.Dev(sidecar.DevOptions{Authority: t.TempDir(), Providers: []string{text}}, &cfg)
 		if want == "" {
-			require.ErrorIs(t, err, places.ErrNotServing, text)
+			require.ErrorIs(t, err, defaultpath.ErrNotServing, text)
 			continue
 		}
 		require.ErrorContains(t, err, want)

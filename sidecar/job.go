@@ -10,9 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/onejob"
 	"github.com/forgeyard/concurrency/sidecar/node"

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/explain"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/profile"
@@ -96,7 +96,7 @@ func (c ProviderConfig) checkEnvVarConflicts(others []ProviderConfig) error {
 // envVarNames are those in which `forgeyard run` names the provider. All connect:// providers share
 // the one of forward.ProxyName.
 func (c ProviderConfig) envVarNames() []string {
-	address, url := "FORGEYARD_ADDR_"+places.Variable(c.Name), "FORGEYARD_URL_"+places.Variable(c.Name)
+	address, url := "FORGEYARD_ADDR_"+defaultpath.Variable(c.Name), "FORGEYARD_URL_"+defaultpath.Variable(c.Name)
 	switch {
 	case strings.HasPrefix(c.URL, "connect://"):
 		return nil

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // NodeState says whether a node may connect.
@@ -79,7 +79,7 @@ func (n Node) Transient() bool { return n.OneJob && n.State == NodeAdmitted && n
 func (n Node) Refuses(c Certificate) string {
 	switch {
 	case n.State == NodeRevoked || n.State == NodeRemoved:
-		return fmt.Sprintf("node %s was %s by %s on %s: %s", n.Name, n.State, n.ChangedBy, moment.Format(n.ChangedAt.UTC()), n.Reason)
+		return fmt.Sprintf("node %s was %s by %s on %s: %s", n.Name, n.State, n.ChangedBy, timetext.Format(n.ChangedAt.UTC()), n.Reason)
 	case c.IssuedAt.Before(n.AdmitFrom):
 		return fmt.Sprintf("node %s was removed, so this certificate is rejected permanently", n.Name)
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
 // Recovery lets the replicas admit each other, and write again what a failover has lost (DESIGN 5.7,

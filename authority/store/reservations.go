@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 

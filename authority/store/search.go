@@ -8,10 +8,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/typed"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
+	"github.com/forgeyard/concurrency/shared/text/usertext"
 )
 
 // MaxSearch bounds the text of a search, in bytes. The link of a job is the longest text that can be found.
@@ -51,9 +51,9 @@ func ParseSearch(text string) Search {
 	if pattern, err := scope.ParsePattern(text); err == nil {
 		s.addTerm(SearchTerm{}, pattern.String())
 	}
-	unescaped := plaintext.Unescape(text)
+	unescaped := safetext.Unescape(text)
 	s.addName(SearchTerm{}, unescaped)
-	printed, _ := typed.Unquote(unescaped)
+	printed, _ := usertext.Unquote(unescaped)
 	s.addName(parsePrintedHolder(Fold(printed)))
 	return s
 }
@@ -62,7 +62,7 @@ func ParseSearch(text string) Search {
 func (s *Search) addName(term SearchTerm, name string) {
 	s.addTerm(term, name)
 	if strings.Contains(name, " ") {
-		s.addTerm(term, typed.Holder(name))
+		s.addTerm(term, usertext.Holder(name))
 	}
 }
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 

@@ -12,7 +12,7 @@ import (
 )
 
 // releaseList is the list of releases. The programs embed it.
-const releaseList = "shared/buildinfo/releases.txt"
+const releaseList = "shared/host/buildinfo/releases.txt"
 
 // treeVersionLine is the line of the list that has no commit.
 var treeVersionLine = regexp.MustCompile(`(?m)^\d+\.\d+\.\d+$`)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
 )
 
 // minRepeatedFlags is the number of flags from which a link is easier to read than their descriptions.

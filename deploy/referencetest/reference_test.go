@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority"
-	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/client/operator"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -127,7 +127,7 @@ func TestGeneratedReferenceOfCodes(t *testing.T) {
 		_, err := strconv.Atoi(c.Value)
 		return err == nil && strings.HasPrefix(strings.ToLower(c.Name), "exit")
 	}
-	exits := append(readCodes(t, "sidecar/cmd/forgeyard/internal/cli", isExitCode), readCodes(t, "sidecar/cmd/forgeyard/internal/operator", isExitCode)...)
+	exits := append(readCodes(t, "sidecar/internal/cli", isExitCode), readCodes(t, "sidecar/internal/cli/operator", isExitCode)...)
 	slices.SortStableFunc(exits, func(a, b constant) int { return cmp.Or(len(a.Value)-len(b.Value), cmp.Compare(a.Value, b.Value)) })
 
 	refusals := readCodes(t, "sidecar/gate", func(c constant) bool { return c.Type == "Code" })

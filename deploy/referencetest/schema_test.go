@@ -13,9 +13,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/authority"
-	"github.com/forgeyard/concurrency/shared/archtest"
-	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/testkit/archtest"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 	"github.com/forgeyard/concurrency/sidecar"
 )
 

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // Options are common to the processes of one cluster.
@@ -26,7 +26,7 @@ type Options struct {
 func (o Options) programPath(name string) string { return filepath.Join(o.Bin, name) }
 
 // AuthorityReady is what the authority announces.
-type AuthorityReady struct{ places.DevAuthority }
+type AuthorityReady struct{ defaultpath.DevAuthority }
 
 func (r AuthorityReady) pid() int { return r.PID }
 

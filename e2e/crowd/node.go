@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/tunnel"
+	"github.com/forgeyard/concurrency/shared/transport/tunnel"
 )
 
 // Node is one session. It asks one question at a time.

@@ -12,8 +12,8 @@ func deadlockGuards() []mutant {
 	)
 	return []mutant{
 		{"S7: a handover grants what a holder asks for", "shared/lease/domain.go", " || r.Finishing", "", handovers},
-		{"S7: a holder's request goes before those that are held back", "shared/waitqueue/waiter.go", "w.OrderAt.Add(-lead)", "w.OrderAt", handovers},
-		{"S7: the next job of a keep goes before a holder's request", "shared/waitqueue/waiter.go", "-2 * lead", "-lead", handovers},
+		{"S7: a holder's request goes before those that are held back", "shared/rules/waitqueue/waiter.go", "w.OrderAt.Add(-lead)", "w.OrderAt", handovers},
+		{"S7: the next job of a keep goes before a holder's request", "shared/rules/waitqueue/waiter.go", "-2 * lead", "-lead", handovers},
 		{"S7: a holder's request passes a full queue", decide + "submit.go", "w.Continues || w.Finishing {", "w.Continues {", handovers},
 		{"S7: a holder's request from before the handover is promoted", decide + "handover.go", "if !w.Finishing {", "if false {", handovers},
 		{"S7: who holds what a holder waits for finishes too", decide + "handover.go", "wanted[l.Scope] || ", "", handovers},
@@ -21,9 +21,9 @@ func deadlockGuards() []mutant {
 		{"S7: a holder gets any device during its handover", decide + "devicequeue.go", "request.Finishing); barred != nil", "false); barred != nil", storyBreaks("sites-handover-and-nested-devices", "deadlock")},
 		{"S7: a holder may begin an idempotency key", "shared/idempotency/site.go", "if finishing {", "if false {", handovers},
 		{"S7: the execution of a key gets its scopes", decide + "handover.go", "heldBack[w.ID] || ", "", handovers},
-		{"S7: a handover cancels itself at its timeout", "shared/domain/handover.go", "r.Handover.Timeout > 0 &&", "false &&", handovers},
+		{"S7: a handover cancels itself at its timeout", "shared/rules/domain/handover.go", "r.Handover.Timeout > 0 &&", "false &&", handovers},
 		{"I10: a lineage of another tenant is another operation", decide + "group.go", "l.Node == o.node ||", "true ||", handovers},
-		{"FC-107: a request for several units can be part of a cycle", "shared/waitqueue/deadlock.go", "return a.Units > 1", "return false", story("deadlock-behind-several-units")},
+		{"FC-107: a request for several units can be part of a cycle", "shared/rules/waitqueue/deadlock.go", "return a.Units > 1", "return false", story("deadlock-behind-several-units")},
 		{"FC-107: a wait for the request around it hides no deadlock", "sidecar/node/lineage.go", "if !n.couldHideDeadlock(r, earlier) {", "if true {", story("deadlock-inside-a-waiting-request")},
 		{"FC-33: a queued request shares the lease that opens around it", "sidecar/node/claims.go", "n.turns.onHoldOpened(h)", "", story("shared-lease-of-a-waiting-request")},
 		{"an operation under way passes a quota", nodes + "coordinator.go", "if ticket.Depth > 0 {", "if false {", pipelines},

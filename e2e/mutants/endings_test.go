@@ -5,10 +5,10 @@ import "testing"
 // endingGuards decide whether the end of a job leaves its scope free.
 func endingGuards() []mutant {
 	const (
-		forward, wrap      = "sidecar/internal/egress/forward/", "sidecar/cmd/forgeyard/internal/wrap/"
+		forward, wrap      = "sidecar/internal/egress/forward/", "sidecar/internal/cli/wrap/"
 		forwarder, command = "./sidecar/internal/egress/forward -run=", "./sidecar/cmd/forgeyard -run="
 
-		keptFile, keptFileTests        = "sidecar/internal/storage/keptrelease/keptrelease.go", "./sidecar/internal/storage/keptrelease -run=TestRead_"
+		keptFile, keptFileTests        = "sidecar/internal/storage/storedrelease/storedrelease.go", "./sidecar/internal/storage/storedrelease -run=TestRead_"
 		keptReleases, keptReleaseTests = "sidecar/internal/localapi/keptreleases.go", "./sidecar/internal/localapi -run=TestKeptReleases_"
 	)
 	return []mutant{
@@ -20,7 +20,7 @@ func endingGuards() []mutant {
 		{"a cancelled stream is reported with its final cause", "sidecar/journal/retract.go", "case wasOpen && e.Open():", "case false:", forwarder + "TestCancel_Names"},
 		{"a cancelled stream ends unknown", "sidecar/journal/journal.go", `case retraction != "" && state != effect.Failed:`, `case retraction != "" && false:`, "./sidecar/journal -run=TestRetractStreams_"},
 		{"no success settles a cancelled stream", "sidecar/journal/streams.go", " && !wasRetracted {", " && (!wasRetracted || true) {", forwarder + "TestJobSuccess_SettlesOnly"},
-		{"a failed run waits for its abort", wrap + "abort.go", "end := earliest(now.Add(abortDelay),", "end := earliest(now,", "./sidecar/cmd/forgeyard/internal/wrap -run=TestAwaitLateAbort_Counts"},
+		{"a failed run waits for its abort", wrap + "abort.go", "end := earliest(now.Add(abortDelay),", "end := earliest(now,", "./sidecar/internal/cli/wrap -run=TestAwaitLateAbort_Counts"},
 		{"SIGTERM after a failure is an abort", wrap + "watcher.go", "w.noteSignalAfterExit(s)", "", command + "TestAbort_"},
 		{"SIGTERM in Jenkins is an abort", wrap + "watcher.go", "if w.AbortTime > 0 && ", "if false && ", command + "TestAbort_"},
 
@@ -45,7 +45,7 @@ func endingGuards() []mutant {
 		{"a declared effect is not read", "sidecar/internal/egress/effects.go", " || l.Effect.Declared {", " {", command + "TestCrash_BlocksNothing"},
 		{"a part of a response is none", forward + "httpcalls.go", " && len(c.pending) == 0", "", command + "TestCrash_BlocksNothing"},
 		{"a crash beside another unknown effect blocks", "sidecar/keeper/work.go", "if open+unknown != 1 {", "if open+unknown == 0 {", command + "TestCrash_BlocksNothing"},
-		{"a command that was told to end has not crashed", wrap + "run/commandrunner.go", " && !end.WasKilled && !end.WasCancelled", "", command + "TestCrash_BlocksNothing"},
+		{"a command that was told to end has not crashed", "sidecar/internal/cli/run/commandrunner.go", " && !end.WasKilled && !end.WasCancelled", "", command + "TestCrash_BlocksNothing"},
 		{"a crash after an engine without a fence blocks", "sidecar/internal/confine/socketcall.go", "c.hasGap.Store(true)", "", command + "TestCrash_BlocksAfter"},
 		{"a nested job does not start without the wrapper of ssh", confineFolder + "steps.go", "checkSSHWrapper(sshErr, providers.HasConnectProvider,", "checkSSHWrapper(sshErr, false,", confineTest + "TestCheckNestedRun_"},
 		{"a job that cannot be fenced does not start", "sidecar/internal/confine/steps.go", "if s.isRequired {", "if false {", command + "TestConfineRefusesIfASocket"},

@@ -17,7 +17,7 @@ func acknowledgedGuards() []mutant {
 		{"FC-82: a failed hook counts when it is reported late", "sidecar/node/resethooks.go", "n.results.storeReset(h)", "", story("late-report-of-a-failed-hook")},
 		{"I6: a node that stops with an unknown effect has not reported", "sidecar/node/session.go", "if e.JournalSettled && n.accounts", "if n.accounts", story("restore-and-stop-with-unknown-effect")},
 		{"a node that stops with nothing left has reported", "authority/internal/coordinator/evidence.go", " || w.hasClosedWithNothingLeft(r)", "", story("restore-and-stop-with-nothing-left")},
-		{"a job waits for the reports after a data loss", "shared/waitqueue/reopens.go", "[why].ReopensItself", "[why].ReopensItself && why != lease.HistoryCut", story("restore-and-stop-with-nothing-left")},
+		{"a job waits for the reports after a data loss", "shared/rules/waitqueue/reopens.go", "[why].ReopensItself", "[why].ReopensItself && why != lease.HistoryCut", story("restore-and-stop-with-nothing-left")},
 		{"a job does not wait for reports that are overdue", "shared/lease/dataloss.go", " && f.isDeadlinePending(by, longest)", "", story("restore-and-stop-with-unknown-effect")},
 		{"I6: a check passes no node that has not reported", "shared/lease/reconcile.go", "return !l.Accounted", "return !l.Accounted && !l.Confirm", rules},
 		{"reopen: operators grants no node a lease to reconcile", "shared/lease/acquire.go", "if r.Purpose == Reconcile && p.OnlyOperatorsReopen {", "if false {", rules},
@@ -36,7 +36,7 @@ func acknowledgedGuards() []mutant {
 		{"S3: a site that may have lost a scope makes no keep", "shared/lease/keep.go", "case !f.Serves(l.Scope):", "case false:", story("sites-paused-owner-makes-no-keep")},
 		{"S16: a freeze at a replica that was down warns of other sites", "shared/lease/domain.go", "if f.Out {", "if false {", story("sites-freeze-at-a-site-that-was-down")},
 		{"FC-107: a quota hides no deadlock", "authority/internal/engine/decide/submit.go", "if a.Limited() && r.Wait > 0 {", "if false {", story("nested-request-behind-a-quota-of-two-members")},
-		{"S10: an unfetched handover does not undo a takeover", "shared/domain/learn.go", " || r.Last.Generation == d.Last.Generation", "", story("sites-takeover-of-an-unfetched-domain")},
+		{"S10: an unfetched handover does not undo a takeover", "shared/rules/domain/learn.go", " || r.Last.Generation == d.Last.Generation", "", story("sites-takeover-of-an-unfetched-domain")},
 	}
 }
 

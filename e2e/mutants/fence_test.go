@@ -10,8 +10,8 @@ func fenceGuards() []mutant {
 		release          = "sidecar/internal/egress/release.go"
 		book, resolver   = "sidecar/internal/egress/forward/addressbook.go", "sidecar/internal/egress/forward/hostresolver.go"
 		localNames       = "sidecar/internal/egress/forward/localnames.go"
-		run              = "sidecar/cmd/forgeyard/internal/wrap/run/"
-		choice           = "./sidecar/cmd/forgeyard/internal/wrap/run -run=TestChooseFence"
+		run              = "sidecar/internal/cli/run/"
+		choice           = "./sidecar/internal/cli/run -run=TestChooseFence"
 		command          = "./sidecar/cmd/forgeyard -run="
 		forwarder, proxy = "./sidecar/internal/egress/forward -run=", "./sidecar/internal/egress/proxy -run="
 	)

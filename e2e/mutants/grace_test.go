@@ -28,7 +28,7 @@ func gatedGuards() []mutant {
 		gateFile   = "sidecar/gate/gate.go"
 		waiting    = "sidecar/internal/egress/proxy/mutate.go"
 	)
-	const wrap, command = "sidecar/cmd/forgeyard/internal/wrap/", "./sidecar/cmd/forgeyard"
+	const wrap, command = "sidecar/internal/cli/wrap/", "./sidecar/cmd/forgeyard"
 	const proxy, declared = "./sidecar/internal/egress/proxy", "./sidecar/internal/egress/declared"
 	return []mutant{
 		{"only a caller that asks is suspended", suspension, `return r.Grace && r.Binding.Work == ""`, `return r.Binding.Work == ""`, node + " -run=TestGatedHold_IsSuspendedOnlyIfItHasAsked"},
@@ -36,8 +36,8 @@ func gatedGuards() []mutant {
 		{"a waiting write needs the same history token", suspension, "n.loseAllHolds(historyGap)", "", storyBreaks("grace-gated-forgotten-successor", "I5")},
 		{"a gated hold is lost by request", "sidecar/node/suspension.go", "!first.request.isGated() && ", "", story("grace-gated-is-lost-by-request")},
 		{"a release waits for the verdict", "sidecar/node/callers.go", "named.request.isGated() &&", "false &&", story("grace-gated-release-waits")},
-		{"release judges by its response", wrap + "release/release.go", "case last.GetState() == string(ownership.Lost):", `case last.GetState() == "":`, command + " -run=TestRelease_FailsIfASuccessorHasHadTheScope"},
-		{"an effect pauses with its run", wrap + "effect/effect.go", "hold.ReportPaused = func(int64) {}", "", command + " -run=TestEffect_PausesAndContinuesWithTheRunAroundIt"},
+		{"release judges by its response", "sidecar/internal/cli/release/release.go", "case last.GetState() == string(ownership.Lost):", `case last.GetState() == "":`, command + " -run=TestRelease_FailsIfASuccessorHasHadTheScope"},
+		{"an effect pauses with its run", "sidecar/internal/cli/effect/effect.go", "hold.ReportPaused = func(int64) {}", "", command + " -run=TestEffect_PausesAndContinuesWithTheRunAroundIt"},
 		{"a step waits for the verdict", "sidecar/node/turns.go", "n.timers.cancel(r.holds[0], waitTimeout)", "", story("grace-gated-step-waits")},
 		{"a watcher that has not asked sees no grace", "sidecar/internal/localapi/service.go", "if !r.GetGrace() {", "if false {", "./sidecar/internal/localapi -run=TestWatch_ShowsTheGrace"},
 		{"a write waits only with a grace", "sidecar/gate/refusal.go", "t.GraceUntil != 0 || ", "true || ", gate + " -run=TestAdmitOrDefer"},

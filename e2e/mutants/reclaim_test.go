@@ -43,6 +43,6 @@ func reclaimRules() []mutant {
 		{"I2: only the mark admits a lost grant", "shared/lease/reclaim.go", "l.Marks[markReclaimed]", "l.CurrentMarks()[markReclaimed]", rules + " -run=TestValidate_RejectsALostGrantWithoutItsMark"},
 		{"a rule changes only what the stores update", "shared/lease/validate.go", `; field != "" {`, "; false {", rules + " -run=TestValidate_RejectsAChangeThatNoStoreWrites"},
 		{"an older replica computes the same digest", "authority/internal/engine/recovery/digest.go", ".addText(l.EndedBy)", "", engine + "/recovery -run=TestDigestScope"},
-		{"a sidecar sees a recall", "shared/wire/to.go", "(l.CurrentMarks())", "(l.Marks)", "./shared/wire -run=TestToLease_SendsTheMarks"},
+		{"a sidecar sees a recall", "shared/transport/wire/to.go", "(l.CurrentMarks())", "(l.Marks)", "./shared/transport/wire -run=TestToLease_SendsTheMarks"},
 	}
 }

@@ -6,8 +6,8 @@ import "testing"
 func remoteGuards() []mutant {
 	const (
 		rule     = "sidecar/node/remotework.go"
-		permits  = "./sidecar/cmd/forgeyard/internal/wrap -run=TestRenewPermit"
-		server   = "sidecar/cmd/forgeyard/internal/wrap/remote.go"
+		permits  = "./sidecar/internal/cli/wrap -run=TestRenewPermit"
+		server   = "sidecar/internal/cli/wrap/remote.go"
 		released = "remote-command-is-released-by-another"
 		killed   = "remote-command-outlives-its-run"
 	)
@@ -20,8 +20,8 @@ func remoteGuards() []mutant {
 		{"a restart of the sidecar ends no permit", "sidecar/node/restart.go", "n.fromNow(longestTTL - n.cfg.Budget.Margin)", "n.fromNow(0 * longestTTL)", storyBreaks("remote-command-outlives-its-sidecar", "I5")},
 		{"a released hold gives no permit", server, "t.Hold.State == ownership.Owned && ", "ownership.Owned != \"\" && ", permits},
 		{"a silent job gets no more time", server, "if state.LastPingAt == given.pingAt {", "if false {", permits},
-		{"a shorter permit may not have arrived", server, "max(latestKillAt, given.killAt)", "given.killAt", "./sidecar/cmd/forgeyard/internal/wrap -run=TestWatchRemote_"},
-		{"a job counts a slow clock", "sidecar/cmd/forgeyard/internal/via/command.go", "p.KillAfter/100*usablePercent", "p.KillAfter", "./sidecar/cmd/forgeyard/internal/via -run=TestCommand_EndsWithItsPermit"},
+		{"a shorter permit may not have arrived", server, "max(latestKillAt, given.killAt)", "given.killAt", "./sidecar/internal/cli/wrap -run=TestWatchRemote_"},
+		{"a job counts a slow clock", "sidecar/internal/cli/via/command.go", "p.KillAfter/100*usablePercent", "p.KillAfter", "./sidecar/internal/cli/via -run=TestCommand_EndsWithItsPermit"},
 	}
 }
 

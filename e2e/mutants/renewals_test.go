@@ -8,7 +8,7 @@ func renewalGuards() []mutant {
 		renewals = "sidecar/internal/localapi/renewals.go"
 		binding  = "sidecar/internal/localapi/binding.go"
 		jobs     = "sidecar/node/jobs.go"
-		script   = "sidecar/cmd/forgeyard/internal/wrap/renew/script.go"
+		script   = "sidecar/internal/cli/renew/script.go"
 		unit     = "./sidecar/internal/localapi -run=TestRenewals_"
 		command  = "./sidecar/cmd/forgeyard -run="
 	)

@@ -5,14 +5,14 @@ import "testing"
 // successGuards keep a cancelled command, or a lost lease, from counting as a success.
 func successGuards() []mutant {
 	const (
-		wrap, command = "sidecar/cmd/forgeyard/internal/wrap/", "./sidecar/cmd/forgeyard -run="
+		wrap, command = "sidecar/internal/cli/wrap/", "./sidecar/cmd/forgeyard -run="
 		overHTTP      = "./sidecar/internal/localapi -run=TestRelease_OverHTTP"
 	)
 	return []mutant{
-		{"a cancelled command has not succeeded", wrap + "run/commandend.go", "case end.Verdict != nil || end.WasCancelled:", "case end.Verdict != nil:", command + "TestCancel_IsNoSuccess"},
+		{"a cancelled command has not succeeded", "sidecar/internal/cli/run/commandend.go", "case end.Verdict != nil || end.WasCancelled:", "case end.Verdict != nil:", command + "TestCancel_IsNoSuccess"},
 		{"a step that Ctrl-C has ended is unknown", wrap + "cancel.go", "case w.WasCancelled() && len(w.cancel.interrupts) > 0:", "case false:", command + "TestCancel_ByCtrlCLeaves"},
-		{"a signal that comes with the exit is a cancel", wrap + "watcher.go", "for len(w.Signals) > 0 {", "for false {", "./sidecar/cmd/forgeyard/internal/wrap -run=TestWatch_TakesASignal"},
-		{"a release after a cancel records no success", wrap + "release/release.go", "if r.succeeded && len(r.cancelledAt) > 0 {", "if false {", command + "TestRelease_RecordsNoSuccess"},
+		{"a signal that comes with the exit is a cancel", wrap + "watcher.go", "for len(w.Signals) > 0 {", "for false {", "./sidecar/internal/cli/wrap -run=TestWatch_TakesASignal"},
+		{"a release after a cancel records no success", "sidecar/internal/cli/release/release.go", "if r.succeeded && len(r.cancelledAt) > 0 {", "if false {", command + "TestRelease_RecordsNoSuccess"},
 
 		{"Release returns a loss", "sidecar/client/release.go", "h.checkNotLost(r); lost != nil {", "h.checkNotLost(r); false {", "./sidecar/client/clienttest -run=TestRelease_ReturnsTheLoss"},
 		{"a release over HTTP fails for each lost scope", "sidecar/internal/localapi/http.go", "append([]*pb.HoldEvent{last}, last.GetMore()...)", "append([]*pb.HoldEvent{}, last)", overHTTP},
@@ -23,9 +23,9 @@ func successGuards() []mutant {
 // leftoverGuards judge the processes that outlive a command.
 func leftoverGuards() []mutant {
 	const (
-		wrap, command      = "sidecar/cmd/forgeyard/internal/wrap/", "./sidecar/cmd/forgeyard -run=TestLeftovers_"
+		wrap, command      = "sidecar/internal/cli/wrap/", "./sidecar/cmd/forgeyard -run=TestLeftovers_"
 		leftover, inspects = "sidecar/internal/process/leftover/", "./sidecar/internal/process/leftover -run="
-		via, viaTests      = "sidecar/cmd/forgeyard/internal/via/command.go", "./sidecar/cmd/forgeyard/internal/via -run=TestCommand_FailsIf"
+		via, viaTests      = "sidecar/internal/cli/via/command.go", "./sidecar/internal/cli/via -run=TestCommand_FailsIf"
 
 		failed = `w.Group.Code() != 0 || w.unfinishedWork != ""`
 	)
@@ -34,8 +34,8 @@ func leftoverGuards() []mutant {
 		{"what a successful command leaves blocks nothing", wrap + "cancel.go", failed, "true", command + "CountAsCancelled"},
 		{"unfinished work counts as cancelled", wrap + "cancel.go", failed, "w.Group.Code() != 0", command + "CountAsCancelled"},
 		{"the holds around a wrapper learn of its cancels", wrap + "outerholds.go", "if len(w.CancelTimes()) == 0 {", "if true {", command},
-		{"unfinished work fails the run", wrap + "run/commandend.go", "case end.UnfinishedWork != \"\" || end.wasSudoRefused:\n\t\treturn lease", "case false:\n\t\treturn lease", command + "WithUnfinishedWork"},
-		{"unfinished work leaves a step unknown", wrap + "cancel.go", `isAfterFailure || w.unfinishedWork != "":`, "isAfterFailure:", "./sidecar/cmd/forgeyard/internal/wrap -run=TestWhyUnfinished_"},
+		{"unfinished work fails the run", "sidecar/internal/cli/run/commandend.go", "case end.UnfinishedWork != \"\" || end.wasSudoRefused:\n\t\treturn lease", "case false:\n\t\treturn lease", command + "WithUnfinishedWork"},
+		{"unfinished work leaves a step unknown", wrap + "cancel.go", `isAfterFailure || w.unfinishedWork != "":`, "isAfterFailure:", "./sidecar/internal/cli/wrap -run=TestWhyUnfinished_"},
 		{"a leftover that is starting gets time", wrap + "leftovers.go", "t.leftoversDue = now.Add(startCheckInterval)", "", command + "FailTheRunIfTheyConnect"},
 		{"leftovers are inspected before their KILL", wrap + "watcher.go", "if w.Timeline.exited != 0 && !w.hasLeaseEnded(now) {", "if false {", command + "CountWhenTheyAreKilled"},
 		{"unfinished work fails a run with --via", via, `if c.unfinishedWork != "" {`, "if false {", viaTests},

@@ -33,7 +33,7 @@ func sharedGuards() []mutant {
 		{"a shared lease makes no keep", "shared/lease/keep.go", "case l.IsShared():", "case false:", nodes + "MakesNoKeep"},
 		{"a shared request enters no reservation", "shared/lease/reservation.go", "if r.isShared() {", "if false {", unit + "IsRefusedByAClosed"},
 		{"a shared request replaces nobody", "authority/internal/coordinator/nodes/acquire.go", "if r.Options.Shared && ", "if false && ", nodes + "ReplacesNobody"},
-		{"shared requests do not deadlock each other", "shared/waitqueue/deadlock.go", "if w.Options.Shared && ", "if false && ", "./shared/waitqueue -run=TestRing_Shared"},
+		{"shared requests do not deadlock each other", "shared/rules/waitqueue/deadlock.go", "if w.Options.Shared && ", "if false && ", "./shared/rules/waitqueue -run=TestRing_Shared"},
 		{"a shared lease has no token", grant, "case l.Units() == 0, l.IsShared():", "case l.Units() == 0:", storyBreaks(turns, "shared")},
 		{"no ordinary run uses a shared lease", sharing, "case isUpgrade:", "case isUpgrade && false:", storyBreaks(nested, "I1")},
 		{"an ordinary lease serves a shared run", sharing, "want.Later.Shared = has.Later.Shared", "", storyBreaks(nested, "expect")},
@@ -47,10 +47,10 @@ func sharedKeepGuards() []mutant {
 	const (
 		rule     = "shared/lease/sharedlease.go"
 		decide   = "authority/internal/engine/decide/"
-		search   = "shared/waitqueue/deadlock.go"
+		search   = "shared/rules/waitqueue/deadlock.go"
 		unit     = rules + " -run=TestShared_"
 		nodes    = "./authority/internal/coordinator/nodes -run=TestShared_"
-		ring     = "./shared/waitqueue -run=TestRing_Shared"
+		ring     = "./shared/rules/waitqueue -run=TestRing_Shared"
 		beside   = "tests-run-beside-their-keep"
 		parked   = "shared-set-waits-for-a-keep"
 		validate = unit + "OnlyItsOwn"
@@ -66,10 +66,10 @@ func sharedKeepGuards() []mutant {
 		{"a shared lease promises no keep", "shared/lease/keep.go", "l.hasOrdinarySlot() && PartOf", "l.Units() > 0 && PartOf", unit + "OutlastsItsKeep"},
 		{"the tests of a keep go first", decide + "keep.go", "return w.Continue(s.decider.Aging)", "return w", storyBreaks(beside, "order")},
 		{"a keep parks a shared set", decide + "waiting.go", "parked = s.parkIfKept(parked)", "", storyBreaks(parked, "order")},
-		{"a keep parks the next job of another keep", "shared/waitqueue/keeps.go", " || w.Continues", "", nodes + "TestPassesTheNextJob"},
+		{"a keep parks the next job of another keep", "shared/rules/waitqueue/keeps.go", " || w.Continues", "", nodes + "TestPassesTheNextJob"},
 		{"a new keep parks the sets that wait", decide + "keep.go", "s.lockSetsToPark(release.Scope)", "", nodes + "NewKeepParks"},
 		{"the end of a keep wakes a set", decide + "waiting.go", "return slices.ContainsFunc(settled.Leases, w.IsParkedByKeep)", "return true", storyBreaks(parked, "expect")},
-		{"a set that a keep parks goes on waiting", "shared/waitqueue/reopens.go", "[why].ReopensItself", "[why].ReopensItself && why != lease.ScopeKept", storyBreaks(parked, "expect")},
+		{"a set that a keep parks goes on waiting", "shared/rules/waitqueue/reopens.go", "[why].ReopensItself", "[why].ReopensItself && why != lease.ScopeKept", storyBreaks(parked, "expect")},
 		{"a set that will be parked closes no cycle by its position", decide + "group.go", "s.parkIfKept(w))", "w)", nodes + "ParkedSetDeadlocks"},
 		{"a parked set can deadlock with a keep", search, " && w.ParkedFor != lease.ScopeKept", "", ring},
 		{"a test does not deadlock with its keep", search, "isOrdinary && !l.KeptFor(w.Lineage)", "isOrdinary", ring},

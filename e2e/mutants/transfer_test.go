@@ -12,7 +12,7 @@ func departureRules() []mutant {
 	return []mutant{
 		{"S7: the last check of a handover finds closed scopes", sitesFolder + "maintenance.go", "s.closedScopeObstacles, ", "", story("sites-scope-closes-in-a-handover")},
 		{"S3: the keeps of a lost domain end", "shared/lease/domain.go", "d.Exit != domain.ExitDue || l.State == Draining:", "d.Exit != domain.ExitDue || l.State == Draining || l.IsKeep():", story("sites-old-owner-has-a-keep")},
-		{"S16: an owner that has missed another one yields first", "shared/domain/learn.go", "isNewer && !tookOver", "isNewer && !tookOver && false", story("sites-way-back-ends-a-keep")},
+		{"S16: an owner that has missed another one yields first", "shared/rules/domain/learn.go", "isNewer && !tookOver", "isNewer && !tookOver && false", story("sites-way-back-ends-a-keep")},
 		{"S7: a handover waits after a data loss", sitesFolder + "maintenance.go", "s.dataLossObstacles, ", "", inMemoryTest("TestS7_AHandoverWaitsForWhatNodesReport")},
 		{"S16: a handover waits for running keys", sitesFolder + "obstacles.go", "} else if running {", "} else if false {", inMemoryTest("TestS16_KeysMoveWithTheirTenant")},
 		{"S16: a join drops nothing", sitesFolder + "transfer.go", ", s.anyReservationObstacles, s.ordinalObstacles, s.keptKeyObstacles)", ")", inMemoryTest("TestS16_AJoinIsRefused")},
@@ -23,8 +23,8 @@ func departureRules() []mutant {
 // arrivalRules decide what a site has when it becomes the owner.
 func arrivalRules() []mutant {
 	return []mutant{
-		{"S15: an owner is later than every move of the site that confirms it", "shared/domain/learn.go", "r.Last.Generation = max(r.Last.Generation, c.Last.Generation)", "", "./shared/domain -run=TestS15_AnOwnerIsLater"},
-		{"S16: a handover before the join carries state", "shared/domain/learn.go", " || r.Unfetched && r.Partner(s.Site) == from", "", inMemoryTest("TestS16_AHandoverBeforeTheJoin")},
+		{"S15: an owner is later than every move of the site that confirms it", "shared/rules/domain/learn.go", "r.Last.Generation = max(r.Last.Generation, c.Last.Generation)", "", "./shared/rules/domain -run=TestS15_AnOwnerIsLater"},
+		{"S16: a handover before the join carries state", "shared/rules/domain/learn.go", " || r.Unfetched && r.Partner(s.Site) == from", "", inMemoryTest("TestS16_AHandoverBeforeTheJoin")},
 		{"S16: an owner lists what it lifts after a lost import", sitesFolder + "transfer.go", "if c.isImported() || c.From != t.from {", "if true {", story("sites-failover-loses-the-import")},
 		{"S16: a restored owner waits for that mark", sitesFolder + "transfer.go", "append(waiting, confirmed...)", "waiting", inMemoryTest("TestS16_ARestoredOwnerWaits")},
 		{"S8: no takeover from a site that may not have joined", sitesFolder + "takeover.go", "if sendsHistories {", "if sendsHistories && false {", story("sites-take-over-before-the-join")},

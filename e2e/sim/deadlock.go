@@ -7,8 +7,8 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/sim/machine"
 	"github.com/forgeyard/concurrency/e2e/sim/site"
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/draw"
 	"github.com/forgeyard/concurrency/e2e/sim/site"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
-	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 // So many seeds are enough for every fault and action to occur.

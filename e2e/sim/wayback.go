@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/machine"
 	"github.com/forgeyard/concurrency/e2e/sim/site"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
-	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
 // What is counted beside the verbs.

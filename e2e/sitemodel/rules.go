@@ -3,7 +3,7 @@ package sitemodel
 import (
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/lazyregexp"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 const (
@@ -64,7 +64,7 @@ func NewLabels(byName map[string]string) (Labels, error) {
 
 func isValidValue(v string) bool {
 	return v != "" && len(v) <= maxValue && utf8.ValidString(v) && v == strings.TrimSpace(v) &&
-		!strings.ContainsAny(v, ",\t\n") && !strings.ContainsFunc(v, plaintext.Hidden)
+		!strings.ContainsAny(v, ",\t\n") && !strings.ContainsFunc(v, safetext.Hidden)
 }
 
 // All yields each name with its value, in the order of the names.

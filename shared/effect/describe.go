@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // ConnectOperation is the first word of the operation of a raw connection.
@@ -63,7 +63,7 @@ func (e Effect) DescribeUnknown() string {
 	if !e.HasScheduledProbe() {
 		return e.describeCause()
 	}
-	return e.describeCause() + "; a probe for its outcome is due at " + moment.Format(e.ProbePlan.DueAt.UTC())
+	return e.describeCause() + "; a probe for its outcome is due at " + timetext.Format(e.ProbePlan.DueAt.UTC())
 }
 
 // HasScheduledProbe reports whether e is unknown, and its sidecar has scheduled a probe for it.
@@ -126,7 +126,7 @@ func (e Effect) hasCause(cause UnknownCause) bool {
 // and masks the rest.
 func formatName(name string) string {
 	name, _, _ = strings.Cut(name, "?")
-	runes := []rune(plaintext.Visible(MaskSecrets(name)))
+	runes := []rune(safetext.Visible(MaskSecrets(name)))
 	if len(runes) > maxNameRunes {
 		return string(runes[:maxNameRunes]) + "…"
 	}

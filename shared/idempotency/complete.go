@@ -8,7 +8,7 @@ import (
 	"unicode"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 // CompleteRequest reports how an attempt ended: with an outcome, or with Unknown when its

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // Caller is a process that asks about a key, with the request that it has.
@@ -32,7 +32,7 @@ func findRecordForCaller(f lease.Facts, c Case, r Caller) (Change, Record, *Answ
 	}
 	ch, rec := markUnknownIfOwnerLost(f, c)
 	if rec.State != "" && !matchesNameAndDigest(rec, r) {
-		return ch, Record{}, &Answer{Code: Conflict, Detail: "the idempotency key was used for another request, at " + moment.Format(rec.BegunAt.UTC())}
+		return ch, Record{}, &Answer{Code: Conflict, Detail: "the idempotency key was used for another request, at " + timetext.Format(rec.BegunAt.UTC())}
 	}
 	return ch, rec, nil
 }
@@ -92,7 +92,7 @@ func recordToAnswer(rec Record) Answer {
 	a := Answer{Record: &rec}
 	switch rec.State {
 	case InProgress:
-		a.Code, a.Detail = Running, fmt.Sprintf("node %s has been executing it since %s", rec.Node, moment.Format(rec.BegunAt.UTC()))
+		a.Code, a.Detail = Running, fmt.Sprintf("node %s has been executing it since %s", rec.Node, timetext.Format(rec.BegunAt.UTC()))
 	case Succeeded, FailedTerminal:
 		a.Code = Replayed
 	case Unknown:

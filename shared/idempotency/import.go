@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
 // Import merges the record of another site into that of this one (DESIGN 5.10). Old and repeated

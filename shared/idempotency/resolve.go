@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 // ResolveRequest is an operator's decision about an unknown outcome. Attempt is the one that

@@ -3,8 +3,8 @@ package idempotency
 import (
 	"fmt"
 
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
 // KeysUnseen is the reason for a key of a tenant that was taken over, until an operator has opened its keys.

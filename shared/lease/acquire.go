@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // canSkipClaim reports whether the lease is live at its grant. Without a claim, the authority cannot tell
@@ -329,7 +329,7 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 	ch.Audit = append(ch.Audit, f.auditRollback(r, rec, l)...)
 	a := Answer{Code: Acquired, Lease: &l, Epoch: e, Version: s.Version(f.Generation), Reservation: limitedBy}
 	if limitedBy != nil {
-		a.Detail = "the lease ends no later than " + moment.Format(l.MaxUntil.UTC()) + ": " + limitedBy.String()
+		a.Detail = "the lease ends no later than " + timetext.Format(l.MaxUntil.UTC()) + ": " + limitedBy.String()
 	}
 	return ch, a
 }

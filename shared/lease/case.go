@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 // Case is one scope with everything that a decision on it may read: its

@@ -3,7 +3,7 @@ package lease
 import (
 	"slices"
 
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 // The hosts of a device are the nodes that have its reset hook. While all of them are dead, the device is

@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 // releaseAndDelegate releases the one lease of the scope, and returns the delegations that follow it.

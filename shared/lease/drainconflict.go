@@ -3,8 +3,8 @@ package lease
 import (
 	"fmt"
 
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // FindEarlierDrain returns the drain for which a reservation or another drain was rejected.
@@ -22,7 +22,7 @@ func explainRepeatedDrain(want reservation.Reservation, rejection Answer) Answer
 	earlier, isDrained := rejection.FindEarlierDrain()
 	if isDrained && want.Kind == reservation.Drain {
 		rejection.Detail = fmt.Sprintf("nothing was changed: it was drained already by %s on %s (%s). To change the reason, undrain it first",
-			earlier.Owner, moment.Format(earlier.From.UTC()), earlier.Why)
+			earlier.Owner, timetext.Format(earlier.From.UTC()), earlier.Why)
 	}
 	return rejection
 }

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // ForceReleaseRequest is an operator's decision to end a lease. Epoch must be the
@@ -267,7 +267,7 @@ func ForceReleaseByPeople(f Facts, p Policy, c Case, r ForceReleaseRequest, line
 	}
 	detail := fmt.Sprintf("nothing was released: %s. "+
 		"The request of %s is recorded until %s. Another operator confirms it with: %s",
-		cause, own.Actor, moment.Format(own.Until.UTC()), own.Command())
+		cause, own.Actor, timetext.Format(own.Until.UTC()), own.Command())
 	return ch, Answer{Code: Rejected, Reason: SecondPersonNeeded, Epoch: c.Scope.Epoch, Detail: detail}
 }
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // A keep is a lease that a pipeline has between two of its jobs (DESIGN 3, Keep). It has no
@@ -92,7 +92,7 @@ func Keep(f Facts, p Policy, c Case, ch Change, a Answer, r KeepRequest) (Change
 	}
 	rec := after.Scope
 	rec.Epoch = k.Epoch
-	reason := fmt.Sprintf("by %s for %s until %s", a.Lease.Holder, k.Holder, moment.Format(k.MaxUntil.UTC()))
+	reason := fmt.Sprintf("by %s for %s until %s", a.Lease.Holder, k.Holder, timetext.Format(k.MaxUntil.UTC()))
 	line := f.newAuditLine("node "+a.Lease.Node, auditaction.ScopeKept, k, reason)
 	a.Epoch = k.Epoch
 	a.Holder = f.Summarize(k, Session{})
@@ -160,7 +160,7 @@ func (f Facts) endKeepIfDue(p Policy, c Case, k Lease) Change {
 	case c.Scope.State != Open:
 		return f.endKeep(p, c, k, ScopeClosed, Authority, c.Scope.Reason)
 	case f.isPastMaxUntil(k, Session{}):
-		return f.endKeep(p, c, k, RanOut, Authority, "no job of the pipeline came until "+moment.Format(k.MaxUntil.UTC()))
+		return f.endKeep(p, c, k, RanOut, Authority, "no job of the pipeline came until "+timetext.Format(k.MaxUntil.UTC()))
 	}
 	return Change{}
 }
@@ -281,10 +281,10 @@ func (c Case) isUnchangedSince(e epoch.Epoch, r AcquireRequest) bool {
 
 // KeepEnded describes for users how the keep k has ended.
 func KeepEnded(k Lease) string {
-	at := moment.Format(k.EndedAt.UTC())
+	at := timetext.Format(k.EndedAt.UTC())
 	switch k.EndReason {
 	case RanOut, Expired: // Data 0.1: it ended a keep as expired
-		return "ran out at " + moment.Format(k.MaxUntil.UTC())
+		return "ran out at " + timetext.Format(k.MaxUntil.UTC())
 	case Continued:
 		return fmt.Sprintf("was used at %s %s, which has not kept the scope again", at, k.EndDetail)
 	case ForceReleased, ForcedUnreconciled:

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 const pipeline = "pipeline-77"

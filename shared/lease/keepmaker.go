@@ -3,7 +3,7 @@ package lease
 import (
 	"fmt"
 
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // ExitTimedOut is the exit code of timeout(1). A job that ends with it counts as cancelled, and keeps no scope.
@@ -36,7 +36,7 @@ func (s Summary) IsKeep() bool { return s.Holder.Kind == HolderPipeline }
 
 // DescribeKeep returns for whom and until when a scope is kept, and who has made the keep. It follows "the scope is".
 func (s Summary) DescribeKeep() string {
-	text := fmt.Sprintf("kept for the next job of %s until %s", s.Holder.ID, moment.Format(s.Until))
+	text := fmt.Sprintf("kept for the next job of %s until %s", s.Holder.ID, timetext.Format(s.Until))
 	if maker := s.DescribeMaker(); maker != "" {
 		text += "; the keep was made by " + maker
 	}

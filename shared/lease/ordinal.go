@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 // LowerOrdinalRequest is the decision of an operator that the highest successful ordinal of a

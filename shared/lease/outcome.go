@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // StoredOutcome is the outcome of an effect that no Resolution can change any more.
@@ -71,7 +71,7 @@ func AppendSentence(text, next string) string {
 
 // DescribeDecision returns a sentence without its full stop. did is in the past tense, and text may be empty.
 func DescribeDecision(actor, did string, at time.Time, text string) string {
-	sentence := fmt.Sprintf("at %s, %s %s", moment.Format(at.UTC()), actor, did)
+	sentence := fmt.Sprintf("at %s, %s %s", timetext.Format(at.UTC()), actor, did)
 	if text == "" {
 		return sentence
 	}

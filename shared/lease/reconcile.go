@@ -9,8 +9,8 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // The bounds of how long an operator may keep a scope to reconcile it.
@@ -35,7 +35,7 @@ type ReconcileRequest struct {
 // and it ends at its own limit. If the operator has the lease already, it is extended.
 func ReconcileByPerson(f Facts, p Policy, c Case, r ReconcileRequest) (Change, Answer) {
 	if r.For < MinReconcileFor || r.For > MaxReconcileFor {
-		detail := fmt.Sprintf("for %s: must be %s to %s", moment.Short(r.For), moment.Short(MinReconcileFor), moment.Short(MaxReconcileFor))
+		detail := fmt.Sprintf("for %s: must be %s to %s", timetext.Short(r.For), timetext.Short(MinReconcileFor), timetext.Short(MaxReconcileFor))
 		return Change{}, newRejection(InvalidRequest, detail)
 	}
 	ch := f.Settle(p, c)
@@ -44,7 +44,7 @@ func ReconcileByPerson(f Facts, p Policy, c Case, r ReconcileRequest) (Change, A
 		l.MaxUntil = f.Now.Add(r.For)
 		again := fmt.Sprintf("you have claimed the scope already, at %s; the claim now ends in %s. "+
 			"If that was somebody else with your token, agree on who resolves it",
-			moment.Format(l.AcquiredAt), moment.Short(r.For))
+			timetext.Format(l.AcquiredAt), timetext.Short(r.For))
 		return ch.merge(Change{Leases: []Lease{l}}), Answer{Code: Acquired, Lease: &l, Epoch: l.Epoch, Detail: again}
 	}
 	if a := f.checkDomainAllowsGrant(c, AcquireRequest{Purpose: Reconcile}, false); a != nil {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 // A scope that has a reset hook on some node is in service when its last reset has succeeded, and nothing has

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 // RegisterRequest opens or resumes the session of a node. Session is a fresh ULID, which a new session gets as its

@@ -3,8 +3,8 @@ package lease
 import (
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 // Settle ends every lease of the scope whose session has gone silent, that was not

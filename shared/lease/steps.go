@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 // leaseRule decides about l, whose session is s. Of the leases of its scope, c has only l, and it has no evidence.

@@ -1,7 +1,7 @@
 package lease
 
 import (
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 // markMayCleanUp says that the holder of a superseded lease may start effects until it releases.

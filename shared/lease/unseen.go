@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 // DataLoss is the last data loss of a store, and who has yet to report on it (DESIGN 5.9). Copies share

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/typed"
+	"github.com/forgeyard/concurrency/shared/text/usertext"
 )
 
 // maxScopesInHint is how many entries of the list a rejection names.
@@ -63,7 +63,7 @@ func FindSimilarEntry(given string, entries []string) (best string) {
 		if isPattern {
 			text = text[:min(len(text), len(prefix))]
 		}
-		if d := typed.EditDistance(text, prefix); 0 < d && d < least {
+		if d := usertext.EditDistance(text, prefix); 0 < d && d < least {
 			best, least = entry, d
 		}
 	}

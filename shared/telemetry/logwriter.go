@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 const (
@@ -106,7 +106,7 @@ func sanitizeLogEntry(entry []byte) []byte {
 	if isPlainObject(text) {
 		return bytes.Clone(entry)
 	}
-	text = bytes.ReplaceAll(plaintext.JSON(text), []byte("\n"), []byte(`\n`))
+	text = bytes.ReplaceAll(safetext.JSON(text), []byte("\n"), []byte(`\n`))
 	text = bytes.ReplaceAll(text, []byte("\r"), []byte(`\r`))
 	if ended {
 		text = append(text, '\n')

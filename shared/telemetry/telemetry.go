@@ -15,8 +15,8 @@ import (
 	"go.uber.org/zap/zapcore"
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/host/buildinfo"
 )
 
 // NewLogger logs to standard error. level is one of debug, info, warn, error;

@@ -6,7 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/tracing/otlp"
+	"github.com/forgeyard/concurrency/shared/telemetry/tracing/otlp"
 )
 
 // StartTraces starts the export of a daemon's spans, with its log line and its metric. It returns

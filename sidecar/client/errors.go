@@ -14,9 +14,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/plaintext"
-	"github.com/forgeyard/concurrency/shared/refusal"
+	"github.com/forgeyard/concurrency/shared/rules/refusal"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -52,23 +52,23 @@ type BusyError struct {
 func (e *BusyError) Error() string {
 	h := e.Holder
 	if h.Holder == (lease.Holder{}) && e.Message != "" {
-		return plaintext.Visible(e.Message)
+		return safetext.Visible(e.Message)
 	}
 	if h.IsKeep() {
-		return plaintext.Visible(e.Scope + " is " + h.DescribeKeep())
+		return safetext.Visible(e.Scope + " is " + h.DescribeKeep())
 	}
 	if h.Holder.Kind == lease.HolderDelegation {
-		return plaintext.Visible(fmt.Sprintf("%s is delegated to node %s, which has not given it back in time", e.Scope, h.Node))
+		return safetext.Visible(fmt.Sprintf("%s is delegated to node %s, which has not given it back in time", e.Scope, h.Node))
 	}
 	text := fmt.Sprintf("%s is held by %s on node %s with epoch %d since %s; %s",
-		e.Scope, h.Holder, h.Node, h.Epoch, moment.Format(h.Since), lease.DescribeLiveness(h.State, h.Alive))
+		e.Scope, h.Holder, h.Node, h.Epoch, timetext.Format(h.Since), lease.DescribeLiveness(h.State, h.Alive))
 	if h.Shared {
 		text += "; its lease is shared, so it may be one of several holders"
 	}
 	if !h.Until.IsZero() {
-		text += "; its lease is due to end at " + moment.Format(h.Until)
+		text += "; its lease is due to end at " + timetext.Format(h.Until)
 	}
-	return plaintext.Visible(withOrigin(text, h.Origin))
+	return safetext.Visible(withOrigin(text, h.Origin))
 }
 
 // RefusedError is returned when a request cannot be granted as it is.
@@ -93,7 +93,7 @@ func (e *RefusedError) Error() string {
 	if e.Reason == string(ownership.Blocked) && e.Cause == string(lease.ScopeBlocked) {
 		text += ". " + lease.AdviseAtBlock("") // of several scopes, Scope need not be the blocked one
 	}
-	return plaintext.Visible(text)
+	return safetext.Visible(text)
 }
 
 // As lets errors.As find a *BusyError in a refusal whose only cause is that others use the scope. Such a
@@ -128,9 +128,9 @@ type SupersededError struct {
 
 func (e *SupersededError) Error() string {
 	if e.MayCleanUp {
-		return plaintext.Visible(fmt.Sprintf("%s is superseded by %s: clean up, and release the scope", e.Scope, lease.HolderOf(e.By)))
+		return safetext.Visible(fmt.Sprintf("%s is superseded by %s: clean up, and release the scope", e.Scope, lease.HolderOf(e.By)))
 	}
-	return plaintext.Visible(fmt.Sprintf("%s is superseded by %s: no new request is sent; release the scope when the current work has ended", e.Scope, lease.HolderOf(e.By)))
+	return safetext.Visible(fmt.Sprintf("%s is superseded by %s: no new request is sent; release the scope when the current work has ended", e.Scope, lease.HolderOf(e.By)))
 }
 
 // LostError is the cause of a hold's context when its lease has ended. It says why,
@@ -154,7 +154,7 @@ func (e *LostError) Error() string {
 	if s := e.Successor; s != nil {
 		text += withOrigin(fmt.Sprintf("; %s on node %s holds it with epoch %d", s.Holder, s.Node, s.Epoch), s.Origin)
 	}
-	return plaintext.Visible(text)
+	return safetext.Visible(text)
 }
 
 // RunningError is returned while another process executes the same request.
@@ -166,7 +166,7 @@ type RunningError struct {
 }
 
 func (e *RunningError) Error() string {
-	return plaintext.Visible(fmt.Sprintf("%s: node %s has been executing it since %s (attempt %s)", e.Key, e.Node, moment.Format(e.Since), e.Attempt))
+	return safetext.Visible(fmt.Sprintf("%s: node %s has been executing it since %s (attempt %s)", e.Key, e.Node, timetext.Format(e.Since), e.Attempt))
 }
 
 // ConflictError is returned when the key was used for another request.
@@ -176,7 +176,7 @@ type ConflictError struct {
 }
 
 func (e *ConflictError) Error() string {
-	return plaintext.Visible(fmt.Sprintf("%s: %s", e.Key, e.Detail))
+	return safetext.Visible(fmt.Sprintf("%s: %s", e.Key, e.Detail))
 }
 
 // UnknownError is returned when the outcome of a request is unknown. The request is
@@ -189,7 +189,7 @@ type UnknownError struct {
 }
 
 func (e *UnknownError) Error() string {
-	return plaintext.Visible(fmt.Sprintf("%s: the outcome of attempt %s on node %s is unknown (%s); check the service before you retry, then use `forgeyard idempotency resolve %s`",
+	return safetext.Visible(fmt.Sprintf("%s: the outcome of attempt %s on node %s is unknown (%s); check the service before you retry, then use `forgeyard idempotency resolve %s`",
 		e.Key, e.Attempt, e.Node, e.Why, e.Attempt))
 }
 
@@ -197,7 +197,7 @@ func (e *UnknownError) Error() string {
 // to Once returns it, and every retry of the request then gets the same error.
 type FailedError struct{ Ref string }
 
-func (e *FailedError) Error() string { return plaintext.Visible("it failed: " + e.Ref) }
+func (e *FailedError) Error() string { return safetext.Visible("it failed: " + e.Ref) }
 
 // NothingDoneError is returned by the function given to Once when it has changed
 // nothing. A retry may then execute the request.
@@ -214,7 +214,7 @@ type OtherSiteError struct {
 	Refusal *RefusedError
 }
 
-func (e *OtherSiteError) Error() string { return plaintext.Visible(e.Refusal.Detail) }
+func (e *OtherSiteError) Error() string { return safetext.Visible(e.Refusal.Detail) }
 
 func (e *OtherSiteError) Unwrap() error { return e.Refusal }
 

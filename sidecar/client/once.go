@@ -12,8 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/tracing"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/telemetry/tracing"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 )
 
 // Once calls do if no other caller, on any machine, has executed the request. Otherwise it

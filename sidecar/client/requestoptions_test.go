@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )

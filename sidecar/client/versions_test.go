@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -71,7 +71,7 @@ func TestASidecarRefusesWhatANewerClientAsksFor(t *testing.T) {
 	api := dial(t, s).API()
 	st, err := api.Status(within(t), &pb.StatusRequest{})
 	require.NoError(t, err)
-	require.Equal(t, ability.List(), st.GetAbilities())
+	require.Equal(t, compat.List(), st.GetAbilities())
 	newer := func() *pb.HoldRequest {
 		r := &pb.HoldRequest{Scope: prod(t).String()}
 		r.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 77, protowire.VarintType), 1))

@@ -7,8 +7,8 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -134,5 +134,5 @@ func (g *Gate) addLossDetail(r *Refusal, h *hold) {
 }
 
 func formatEnd(at time.Time, why string) string {
-	return " ended at " + moment.Format(at.UTC()) + " (" + why + ")"
+	return " ended at " + timetext.Format(at.UTC()) + " (" + why + ")"
 }

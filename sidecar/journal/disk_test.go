@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
-	"github.com/forgeyard/concurrency/shared/atomicfile/disktest"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile/disktest"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 

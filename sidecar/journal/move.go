@@ -3,7 +3,7 @@ package journal
 import (
 	"go.etcd.io/bbolt"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/wal"
 )
 

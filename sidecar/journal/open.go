@@ -14,8 +14,8 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 )
 

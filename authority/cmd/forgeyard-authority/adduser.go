@@ -20,11 +20,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // rolePrefix begins every role, so --role may leave it out.
@@ -164,7 +164,7 @@ func (o addUserOptions) printNextSteps(out io.Writer, user setup.User) {
 		fmt.Fprintln(out, "It has no CA, because this machine lacks that of tls.certificate. Name it under `ca`, unless the operator's system trusts it.")
 	}
 	fmt.Fprint(out, "\nNext, if the authority already runs:\n  systemctl reload forgeyard-authority   # or send it SIGHUP\n")
-	fmt.Fprintf(out, "\nCopy %s to ~/%s on the operator's machine, and run there:\n  forgeyard status\n", user.File, places.UserConfig)
+	fmt.Fprintf(out, "\nCopy %s to ~/%s on the operator's machine, and run there:\n  forgeyard status\n", user.File, defaultpath.UserConfig)
 	if user.Endpoint.Dashboard != "" {
 		fmt.Fprintf(out, "\nTo sign in to the dashboard, open %s and paste the value of `token` from that file.\n", user.Endpoint.Dashboard)
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/authority"
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 func newCACommand(l *configLoader) *cobra.Command {

@@ -13,11 +13,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority"
-	"github.com/forgeyard/concurrency/shared/buildinfo"
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/sdnotify"
+	"github.com/forgeyard/concurrency/shared/host/buildinfo"
+	"github.com/forgeyard/concurrency/shared/host/sdnotify"
 	"github.com/forgeyard/concurrency/shared/telemetry"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 )
 
 // run is the program without the process around it.

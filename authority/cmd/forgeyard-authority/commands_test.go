@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // configured writes a configuration that is fine and returns its path with a
@@ -157,7 +157,7 @@ func TestDevServesOnLoopbackOnly(t *testing.T) {
 	require.ErrorContains(t, err, "data-dir")
 }
 
-type readyFile = places.DevAuthority
+type readyFile = defaultpath.DevAuthority
 
 // startDev runs dev until the returned stop is called; stop returns its error.
 func startDev(t *testing.T, dir string, args ...string) (readyFile, func() error) {

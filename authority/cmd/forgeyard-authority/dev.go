@@ -11,10 +11,10 @@ import (
 
 	"github.com/forgeyard/concurrency/authority"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/telemetry"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 )
 
 const devLong = `Run a local authority for development, without a configuration file. It has its own CA
@@ -71,9 +71,9 @@ func newDevCommand(l *configLoader) *cobra.Command {
 func (o *devOptions) addDataDirHint(err error) error {
 	if errors.Is(err, store.ErrLocked) {
 		return fmt.Errorf("a dev authority serves from %s already (%w). To start a second one beside it: %s",
-			o.dir, store.ErrLocked, places.CommandLine("forgeyard-authority", "dev", "--data-dir", filepath.Clean(o.dir)+"-2"))
+			o.dir, store.ErrLocked, defaultpath.CommandLine("forgeyard-authority", "dev", "--data-dir", filepath.Clean(o.dir)+"-2"))
 	}
-	return places.Foreign(err, "keep the files elsewhere with --data-dir DIR")
+	return defaultpath.Foreign(err, "keep the files elsewhere with --data-dir DIR")
 }
 
 // applyToConfig writes the flags into cfg.
@@ -94,7 +94,7 @@ func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config,
 		return err
 	}
 	if o.dir == "" {
-		usual, err := places.Of(l.environ).Dev()
+		usual, err := defaultpath.Of(l.environ).Dev()
 		if err != nil {
 			return fmt.Errorf("--data-dir: must name a directory: %w", err)
 		}
@@ -109,7 +109,7 @@ func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config,
 	}
 	// The ready file of a killed process must not be taken for this one's. That of a running
 	// process stays, because the store's lock then keeps this one out.
-	if _, err := places.FindDev(d.Dir()); errors.Is(err, places.ErrNotServing) {
+	if _, err := defaultpath.FindDev(d.Dir()); errors.Is(err, defaultpath.ErrNotServing) {
 		if err := d.Withdraw(); err != nil {
 			return err
 		}
@@ -127,7 +127,7 @@ func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config,
 			if err := d.Announce(at); err != nil {
 				return err
 			}
-			printDevNextSteps(cmd.OutOrStdout(), d, places.Of(l.environ), at.People)
+			printDevNextSteps(cmd.OutOrStdout(), d, defaultpath.Of(l.environ), at.People)
 			return nil
 		},
 	})
@@ -137,13 +137,13 @@ func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config,
 // printDevNextSteps prints what to do once the authority serves. found has the paths at which other
 // programs look. This is the only output on standard output: `forgeyard dev` takes it for the signal
 // that the authority serves.
-func printDevNextSteps(out io.Writer, d *authority.Dev, found places.Places, address string) {
+func printDevNextSteps(out io.Writer, d *authority.Dev, found defaultpath.Places, address string) {
 	sidecar, operatorHint := []string{"forgeyard-sidecar", "dev"}, ""
 	if usual, _ := found.Dev(); d.Dir() != usual { // it is empty without a home
 		sidecar = append(sidecar, "--authority", d.Dir())
 	}
-	if !places.IsSameFile(found.OperatorConfig(), d.OperatorConfig()) {
-		operatorHint = "\nTo use `forgeyard` with this authority:\n\n  export " + places.CommandLine(places.ConfigVariable+"="+d.OperatorConfig()) + "\n"
+	if !defaultpath.IsSameFile(found.OperatorConfig(), d.OperatorConfig()) {
+		operatorHint = "\nTo use `forgeyard` with this authority:\n\n  export " + defaultpath.CommandLine(defaultpath.ConfigVariable+"="+d.OperatorConfig()) + "\n"
 	}
 	fmt.Fprintf(out, `
 The authority serves, with its files in %s. Start a sidecar, in another terminal.
@@ -154,5 +154,5 @@ Its provider fences every connection of a job that runs with --confine:
 The dashboard is at https://%s. Sign in with the token in %s.
 Ctrl-C stops the authority.
 
-`, d.Dir(), places.CommandLine(sidecar...), places.CatchAllFlag, operatorHint, address, d.AdminTokenFile())
+`, d.Dir(), defaultpath.CommandLine(sidecar...), defaultpath.CatchAllFlag, operatorHint, address, d.AdminTokenFile())
 }

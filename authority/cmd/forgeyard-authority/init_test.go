@@ -19,9 +19,9 @@ import (
 
 	"github.com/forgeyard/concurrency/authority"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 )
 
 // initialised runs init for this process's user and returns the folder with what it

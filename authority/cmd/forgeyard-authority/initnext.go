@@ -12,9 +12,9 @@ import (
 	"github.com/forgeyard/concurrency/authority"
 	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 )
 
 // reportExistingSetup handles a second run of init. It fails if the existing configuration does not
@@ -49,10 +49,10 @@ func (o initOptions) describeIgnoredFlags(want setup.Options, cfg authority.Conf
 	if hosts, err := authority.ServerHosts(cfg.TLS); given("host") && (err != nil || !hosts.Contain(want.Hosts)) {
 		renew := append([]string{"forgeyard-authority", "ca", "renew-server"}, configFlag(want)...)
 		renew = append(renew, "--host", strings.Join(o.hosts, ","))
-		out = append(out, "--host was ignored. To add names to the server certificate: "+places.CommandLine(renew...))
+		out = append(out, "--host was ignored. To add names to the server certificate: "+defaultpath.CommandLine(renew...))
 	}
 	if given("site") && cfg.Site.Name == "" && o.site != "" {
-		out = append(out, "--site was ignored. To make this authority a site: "+places.CommandLine("forgeyard-authority", "site-key", want.In(setup.SiteKeyFile)))
+		out = append(out, "--site was ignored. To make this authority a site: "+defaultpath.CommandLine("forgeyard-authority", "site-key", want.In(setup.SiteKeyFile)))
 	}
 	edit := func(flag, field string, same bool) {
 		if given(flag) && !same {
@@ -94,12 +94,12 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 	}
 	command := func(name string) {
 		words := slices.Concat(as, []string{"forgeyard-authority", name}, configFlag(made))
-		fmt.Fprintf(out, "  %s%s\n", places.CommandLine(words...), note)
+		fmt.Fprintf(out, "  %s%s\n", defaultpath.CommandLine(words...), note)
 	}
 	fmt.Fprint(out, "\nNext:\n")
 	addUser := []string{"forgeyard-authority", "add-user", "NAME", "--role", "read,force_release", "--tenant", "acme"}
 	addUser = append(addUser, configFlag(made)...)
-	fmt.Fprintf(out, "  %s   # for each operator\n", places.CommandLine(addUser...))
+	fmt.Fprintf(out, "  %s   # for each operator\n", defaultpath.CommandLine(addUser...))
 	if made.StoreURL != "" {
 		command("migrate")
 	}
@@ -108,8 +108,8 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 	} else {
 		command("serve")
 	}
-	if operator := made.In("operator.yaml"); operator != places.SystemConfig {
-		fmt.Fprintf(out, "  export %s\n", places.CommandLine(places.ConfigVariable+"="+operator))
+	if operator := made.In("operator.yaml"); operator != defaultpath.SystemConfig {
+		fmt.Fprintf(out, "  export %s\n", defaultpath.CommandLine(defaultpath.ConfigVariable+"="+operator))
 	}
 	fmt.Fprint(out, "  forgeyard status\n")
 	printSidecarSteps(out, made.Dir)
@@ -119,7 +119,7 @@ func printSidecarSteps(out io.Writer, dir string) {
 	fmt.Fprint(out, "  forgeyard token create --tenant acme --join-line   # prints the line that joins a runner\n")
 	if dir != packagedDir { // the join line needs the package; this way finds ca.pem in dir
 		fmt.Fprintf(out, "  forgeyard token create --tenant acme | %s %s   # or a sidecar here, without systemd\n",
-			places.CommandLine("forgeyard-sidecar", "init", "--dir", dir), places.CatchAllFlag)
+			defaultpath.CommandLine("forgeyard-sidecar", "init", "--dir", dir), defaultpath.CatchAllFlag)
 	}
-	fmt.Fprintf(out, "\nThen fence a script on the runner:\n  forgeyard run %s\n", places.CommandLine(places.FirstRunArguments("acme")...))
+	fmt.Fprintf(out, "\nThen fence a script on the runner:\n  forgeyard run %s\n", defaultpath.CommandLine(defaultpath.FirstRunArguments("acme")...))
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
-	"github.com/forgeyard/concurrency/shared/archtest"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/testkit/archtest"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // The manual shows parts of the file; each begins with its name.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
 )
 
 func TestBadArgument_ExitsWith2(t *testing.T) {

@@ -20,8 +20,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // keyPrefix begins the ids of commands that an operator names by an idempotency key.
@@ -40,11 +40,11 @@ func checkCommandID(id string, now time.Time, keep time.Duration) error {
 	}
 	made := ulid.Time(parsed.Time())
 	if made.After(now.Add(nodehealth.MaxClockAhead)) {
-		return &input.Error{Field: "command_id", Value: id, Problem: fmt.Sprintf("was made in the future, at %s; check the clock of the caller", moment.Format(made.UTC()))}
+		return &input.Error{Field: "command_id", Value: id, Problem: fmt.Sprintf("was made in the future, at %s; check the clock of the caller", timetext.Format(made.UTC()))}
 	}
 	if now.Sub(made) > MaxCommandAge(keep) {
 		return fmt.Errorf("%w: %s is from %s, and results are kept for %s; check the clock of the caller, or use a new one",
-			errTooOld, id, moment.Format(made.UTC()), keep)
+			errTooOld, id, timetext.Format(made.UTC()), keep)
 	}
 	return nil
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // MostAhead is the last position in a queue that is counted.

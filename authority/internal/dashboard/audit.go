@@ -13,13 +13,13 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/plaintext"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 const (
@@ -91,7 +91,7 @@ func (a *auditData) parseQuery(r *request) (q operator.AuditQuery, err error) {
 	}
 	q.Since, q.Until, err = r.parsePeriod(a.SinceText)
 	if err == nil && q.Since.IsZero() {
-		q.Since, err = moment.Last(defaultSince, r.Board.Now.UTC())
+		q.Since, err = timetext.Last(defaultSince, r.Board.Now.UTC())
 	}
 	a.Since = q.Since
 	return q, err
@@ -171,14 +171,14 @@ func writeAuditReport(w io.Writer, rows []auditRow, lines page.Of[store.AuditLin
 		if row.Job != nil {
 			on += " (" + describeAffectedLease(*row.Job) + ")"
 		}
-		line := fmt.Sprintf("%s  %s %s", moment.FormatWithWeekday(row.At.UTC()), formatActor(row.Actor), row.Verb)
+		line := fmt.Sprintf("%s  %s %s", timetext.FormatWithWeekday(row.At.UTC()), formatActor(row.Actor), row.Verb)
 		if on != "" {
 			line += " " + on
 		}
 		if row.Reason != "" {
 			line += ": " + row.Reason
 		}
-		text.WriteString(plaintext.Visible(line) + "\n")
+		text.WriteString(safetext.Visible(line) + "\n")
 	}
 	if lines.Next != "" {
 		fmt.Fprintf(&text, "These are the latest %d entries. `forgeyard audit` prints all.\n", len(lines.Rows))

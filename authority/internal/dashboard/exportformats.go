@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // visitRows calls visit for each row, until it or a read fails.
@@ -116,7 +116,7 @@ func formatCSVValue(value any) string {
 
 // escapeCSVCell keeps a spreadsheet from running a text as a formula (OWASP, "CSV Injection").
 func escapeCSVCell(text string) string {
-	text = plaintext.Visible(text)
+	text = safetext.Visible(text)
 	first, _ := utf8.DecodeRuneInString(strings.TrimSpace(text)) // an import may trim the cell
 	if strings.ContainsRune("=+-@＝＋－＠", first) {
 		return "'" + text

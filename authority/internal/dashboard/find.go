@@ -15,9 +15,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/typed"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/text/usertext"
 )
 
 // foundRows is how many matches of each kind the page lists.
@@ -43,8 +43,8 @@ type findData struct {
 }
 
 func (d *Dashboard) showFindPage(r *request) (view, error) {
-	text, _ := typed.Unquote(r.Value("q"))
-	if id, err := ulid.ParseStrict(typed.Term(text)); err == nil {
+	text, _ := usertext.Unquote(r.Value("q"))
+	if id, err := ulid.ParseStrict(usertext.Term(text)); err == nil {
 		return view{Redirect: pageURL("/job", "id", id.String())}, nil
 	}
 	if text == "" {
@@ -260,7 +260,7 @@ func findSimilarScope(b *overview.Board, q search) (best *overview.Scope) {
 	least := min(len(wanted)/4, 2) + 1
 	for s := range b.Scopes {
 		name := strings.ToLower(s.Scope.Name())
-		distance := typed.EditDistance(wanted, name[:min(len(name), len(wanted))])
+		distance := usertext.EditDistance(wanted, name[:min(len(name), len(wanted))])
 		if distance < least || distance == least && best != nil && s.Compare(best) < 0 {
 			best, least = s, distance
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // releaseData is what a force release of one lease would do.
@@ -106,7 +106,7 @@ func (d *Dashboard) decideForceRelease(r *request, s scope.Scope, decision opera
 		return view{}, err
 	case a.Reason == lease.SecondPersonNeeded && own != nil && !replayed:
 		text := fmt.Sprintf("you have requested this force release yourself, at %s: %q. Another operator must approve it. Your new reason was not recorded",
-			moment.FormatWithWeekday(own.At.UTC()), own.Reason)
+			timetext.FormatWithWeekday(own.At.UTC()), own.Reason)
 		return messageView(http.StatusConflict, "Nothing was changed.", text), nil
 	case a.Reason == lease.SecondPersonNeeded:
 		return view{Redirect: scopePageURL(s)}, nil

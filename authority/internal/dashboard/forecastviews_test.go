@@ -17,8 +17,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // states are those that a scope is in at once.
@@ -178,7 +178,7 @@ func joinSentences(sentences []forecast.Sentence) string {
 func (b *forecastBench) checkViewsOfJob(job forecast.Job) {
 	d, id := b.dashboard, job.Waiter.ID
 	outcome := joinSentences(job.DescribeOutcome())
-	assert.Contains(b.t, outcome, moment.Format(job.At.UTC()))
+	assert.Contains(b.t, outcome, timetext.Format(job.At.UTC()))
 	assert.Contains(b.t, b.readPage(d.showHomePage, "/"), outcome, "first page")
 	assert.Contains(b.t, b.readPage(d.showScopePage, "/scope?s="+benchScope), outcome, "scope page")
 	assert.Contains(b.t, b.readExplanation(), outcome, "explain SCOPE")
@@ -233,7 +233,7 @@ func TestForecast_FreezeOutlastsTimedBlock(t *testing.T) {
 	end := b.clock.Now().Add(time.Hour)
 	b.enqueue("next", time.Minute, true)
 	home := b.readPage(b.dashboard.showHomePage, "/")
-	require.Equal(t, 1, strings.Count(home, "frozen by oncall-1 until "+moment.Format(end)), home)
+	require.Equal(t, 1, strings.Count(home, "frozen by oncall-1 until "+timetext.Format(end)), home)
 	require.Contains(t, b.readPage(b.dashboard.showBlockedPage, "/blocked"), "prod frozen")
 	text := b.readPage(b.dashboard.showScopePage, "/scope?s="+benchScope)
 	require.Contains(t, text, "is blocked and frozen. The block ends by itself in about 4 min, but the scope stays closed.")

@@ -12,10 +12,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/typed"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
+	"github.com/forgeyard/concurrency/shared/text/usertext"
 )
 
 // form is a decision: show renders its page, and decide handles the POST.
@@ -117,7 +117,7 @@ func errorIfRejected(a lease.Answer, replayed bool, err error) error {
 func (r *request) parseEpochField() (epoch.Epoch, error) { return parseEpoch(r.Value("epoch")) }
 
 func parseEpoch(text string) (epoch.Epoch, error) {
-	e, err := epoch.ParseTyped(typed.Term(text))
+	e, err := epoch.ParseTyped(usertext.Term(text))
 	if err != nil {
 		return 0, &input.Error{Field: "epoch", Value: input.Clip(text), Problem: "must be the epoch that the page showed"}
 	}
@@ -140,7 +140,7 @@ func (r *request) parseTimeField(field string, parse func(string, time.Time) (ti
 	}
 	t, err := parse(text, r.d.Operator.StoreNow().UTC())
 	if err != nil {
-		return t, &input.Error{Field: field, Value: input.Clip(text), Problem: moment.Problem(err)}
+		return t, &input.Error{Field: field, Value: input.Clip(text), Problem: timetext.Problem(err)}
 	}
 	return t, nil
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 // homeDecisionPeriod is how far back the first page lists decisions.

@@ -12,8 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // stateEnded is the state of the filter that lists former leases.
@@ -88,9 +88,9 @@ func (d *Dashboard) parseEndedLeasesQuery(r *request, text string) (q operator.L
 // parsePeriod reads the fields since and until. An absent one is zero, but until is read as if since were sinceText.
 func (r *request) parsePeriod(sinceText string) (since, until time.Time, _ error) {
 	parseSince := func(text string, now time.Time) (time.Time, error) {
-		return moment.LastStart(text, r.Value("until"), now)
+		return timetext.LastStart(text, r.Value("until"), now)
 	}
-	parseUntil := func(text string, now time.Time) (time.Time, error) { return moment.LastEnd(sinceText, text, now) }
+	parseUntil := func(text string, now time.Time) (time.Time, error) { return timetext.LastEnd(sinceText, text, now) }
 	since, errSince := r.parseTimeField("since", parseSince)
 	until, errUntil := r.parseTimeField("until", parseUntil)
 	return since, until, cmp.Or(errSince, errUntil)

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
 
 func TestBuildNodeRows_FoldsSilentNodesOnlyAboveOnePage(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/typed"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
+	"github.com/forgeyard/concurrency/shared/text/usertext"
 )
 
 // LacksToMove returns nil if the user may change the priority of the job.
@@ -51,7 +51,7 @@ func (d *Dashboard) showPriorityForm(r *request) (view, error) {
 }
 
 func (r *request) parsePriorityField() (int, error) {
-	priority, err := typed.Int(r.Value("priority"))
+	priority, err := usertext.Int(r.Value("priority"))
 	if err != nil {
 		return 0, &input.Error{Field: "priority", Value: input.Clip(r.Value("priority")), Problem: "must be 0 to " + strconv.Itoa(waitqueue.MaxPriority)}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 const (
@@ -114,7 +114,7 @@ func (r *request) showReservationResult(a lease.Answer, replayed bool, err error
 }
 
 func describeEarlierEnd(p reservation.Reservation) string {
-	text := fmt.Sprintf("the %s of %s ended on %s", reservationNoun(p), p.On, moment.FormatWithWeekday(p.EndedAt.UTC()))
+	text := fmt.Sprintf("the %s of %s ended on %s", reservationNoun(p), p.On, timetext.FormatWithWeekday(p.EndedAt.UTC()))
 	switch {
 	case p.State == reservation.Consumed:
 		text += ", when a job used it"
@@ -127,11 +127,11 @@ func describeEarlierEnd(p reservation.Reservation) string {
 }
 
 func describeStoredPeriod(p reservation.Reservation) string {
-	text := fmt.Sprintf("The %s of %s lasts from %s until ", reservationNoun(p), p.On, moment.FormatWithWeekday(p.StartsAt.UTC()))
+	text := fmt.Sprintf("The %s of %s lasts from %s until ", reservationNoun(p), p.On, timetext.FormatWithWeekday(p.StartsAt.UTC()))
 	if p.ExpiresAt.IsZero() {
 		return text + "it is lifted"
 	}
-	text += moment.FormatWithWeekday(p.ExpiresAt.UTC())
+	text += timetext.FormatWithWeekday(p.ExpiresAt.UTC())
 	if p.Kind == reservation.Units {
 		text += ". A job uses it with --reservation " + p.ID + " on its command line"
 	}

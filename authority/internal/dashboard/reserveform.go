@@ -11,10 +11,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/typed"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
+	"github.com/forgeyard/concurrency/shared/text/usertext"
 )
 
 // freezeData is what a freeze would hit. It is empty until a valid pattern is given.
@@ -112,11 +112,11 @@ func canonicalPattern(text string) string {
 }
 
 // scopePatternField reads the scope or pattern of a form.
-func (r *request) scopePatternField() string { return typed.Word(r.Value("on")) }
+func (r *request) scopePatternField() string { return usertext.Word(r.Value("on")) }
 
 // parsePeriodFields reads the field "from" together with the field that has the end.
 func (r *request) parsePeriodFields(end string) (from, until time.Time, err error) {
-	from, err = r.parseTimeField("from", moment.Next)
+	from, err = r.parseTimeField("from", timetext.Next)
 	if err != nil {
 		return from, until, err
 	}
@@ -127,18 +127,18 @@ func (r *request) parsePeriodFields(end string) (from, until time.Time, err erro
 	return from, until, err
 }
 
-// parsePeriodEnd is moment.NextEnd, except that a duration counts from the start. A form has only one
+// parsePeriodEnd is timetext.NextEnd, except that a duration counts from the start. A form has only one
 // field for both the end and the length.
 func parsePeriodEnd(start, end string, now time.Time) (time.Time, error) {
-	_, err := moment.Duration(end)
+	_, err := timetext.Duration(end)
 	if err != nil || start == "" {
-		return moment.NextEnd(start, end, now)
+		return timetext.NextEnd(start, end, now)
 	}
-	from, err := moment.Next(start, now)
+	from, err := timetext.Next(start, now)
 	if err != nil {
 		return time.Time{}, err
 	}
-	return moment.Next(end, from) // and not Add, because "18:00:30" is a time of day here
+	return timetext.Next(end, from) // and not Add, because "18:00:30" is a time of day here
 }
 
 type reserveData struct {
@@ -169,7 +169,7 @@ func (d *Dashboard) showReserveForm(r *request) (_ view, err error) {
 
 func (r *request) parseReserveForm() (operator.Promise, error) {
 	from, until, err := r.parsePeriodFields("for")
-	units, errUnits := typed.Int(cmp.Or(r.Value("units"), "1"))
+	units, errUnits := usertext.Int(cmp.Or(r.Value("units"), "1"))
 	if err == nil && (errUnits != nil || units < 1) {
 		err = &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
 	}
@@ -212,7 +212,7 @@ func (r *request) previewPeriod(end string) *periodPreview {
 	return &periodPreview{
 		From:    from,
 		Until:   until,
-		Warning: moment.DescribeSkippedToday(r.Value("from"), r.d.Operator.StoreNow().UTC()),
+		Warning: timetext.DescribeSkippedToday(r.Value("from"), r.d.Operator.StoreNow().UTC()),
 		Shown:   fmt.Sprintf("%+q %s %+q %s", r.Value("from"), from.UTC().Format(time.DateOnly), r.Value(end), until.UTC().Format(time.DateOnly)),
 	}
 }

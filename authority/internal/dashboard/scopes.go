@@ -18,13 +18,13 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 type scopesData struct {
@@ -391,7 +391,7 @@ type scopeAtData struct {
 // showScopeAtPage falls back to the present if the time is wrong.
 func (d *Dashboard) showScopeAtPage(r *request) (view, error) {
 	var data scopeAtData
-	at, err := r.parseTimeField("at", moment.Last)
+	at, err := r.parseTimeField("at", timetext.Last)
 	if err == nil {
 		data.PastScope, err = d.Operator.ScopeAt(r.Context(), r.Person, r.Value("s"), at)
 	}

@@ -17,11 +17,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/typed"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
+	"github.com/forgeyard/concurrency/shared/text/usertext"
 )
 
 type sitesData struct {
@@ -70,7 +70,7 @@ type domainData struct {
 }
 
 func (d *Dashboard) loadDomainData(r *request) (*domainData, error) {
-	text := typed.Word(r.Value("d"))
+	text := usertext.Word(r.Value("d"))
 	asked, err := domain.ParsePattern(text)
 	if err != nil {
 		return nil, input.ScopeError("domain", text, err)
@@ -147,8 +147,8 @@ type overlapData struct {
 }
 
 func (d *Dashboard) showOverlapPage(r *request) (view, error) {
-	data := overlapData{Pattern: typed.Word(r.Value("d"))}
-	since, err := r.parseTimeField("since", moment.Last)
+	data := overlapData{Pattern: usertext.Word(r.Value("d"))}
+	since, err := r.parseTimeField("since", timetext.Last)
 	if err == nil {
 		data.Overlap, err = d.Sites.Overlap(r.Context(), r.Person, data.Pattern, since)
 	}
@@ -257,7 +257,7 @@ func (d *Dashboard) showTakeOverForm(r *request) (view, error) {
 // checkDomainAdmin returns the form's pattern, and fails unless the user administers it. Call it
 // before reading the rest of the form.
 func (r *request) checkDomainAdmin() (domain.Pattern, error) {
-	text := typed.Word(r.Value("d"))
+	text := usertext.Word(r.Value("d"))
 	p, err := domain.ParsePattern(text)
 	if err != nil {
 		return "", input.ScopeError("domain", text, err)
@@ -281,9 +281,9 @@ func (r *request) buildSiteRequest(p domain.Pattern) sites.Wish {
 
 func (r *request) parseHandoverRequest(p domain.Pattern) (sites.HandoverWish, error) {
 	text := r.Value("timeout")
-	timeout, err := moment.Duration(cmp.Or(text, "0s"))
+	timeout, err := timetext.Duration(cmp.Or(text, "0s"))
 	if err != nil {
-		return sites.HandoverWish{}, &input.Error{Field: "timeout", Value: input.Clip(text), Problem: moment.Problem(err)}
+		return sites.HandoverWish{}, &input.Error{Field: "timeout", Value: input.Clip(text), Problem: timetext.Problem(err)}
 	}
 	return sites.HandoverWish{
 		Wish:             r.buildSiteRequest(p),
@@ -433,7 +433,7 @@ func (d *Dashboard) submitTakeOver(r *request) (view, error) {
 			DryRun:    true,
 		},
 	}
-	if t.DownSince, err = r.parseTimeField("down_since", moment.Last); err != nil {
+	if t.DownSince, err = r.parseTimeField("down_since", timetext.Last); err != nil {
 		return view{}, err
 	}
 	t.Taken, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver)

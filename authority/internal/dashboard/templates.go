@@ -18,8 +18,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // templates has one template for each page, by the name of its file. Each is parsed at its first use,
@@ -99,10 +99,10 @@ func escapeInvisibleChars(v any) any {
 	case template.HTML, template.URL, verbatim:
 		return v
 	case fmt.Stringer:
-		return plaintext.Visible(v.String())
+		return safetext.Visible(v.String())
 	}
 	if text := reflect.ValueOf(v); text.Kind() == reflect.String {
-		return plaintext.Visible(text.String())
+		return safetext.Visible(text.String())
 	}
 	return v
 }
@@ -241,7 +241,7 @@ func newNodeName(name string, in any) nodeName {
 // normalizeVisibleName returns a name as a user reads it on a page: with escapes for what cannot be seen,
 // and with single spaces.
 func normalizeVisibleName(name string) string {
-	return strings.Join(strings.Fields(plaintext.Visible(name)), " ")
+	return strings.Join(strings.Fields(safetext.Visible(name)), " ")
 }
 
 // exactInputPattern returns the pattern attribute of a field that takes exactly this text. Browsers compile

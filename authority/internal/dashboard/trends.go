@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/trends"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // trendFigures are figures as a page shows them.
@@ -83,7 +83,7 @@ func (p trendPeriod) toExportView(r *request, e export) view {
 	}
 	r.out.Header().Set("Retry-After", "60")
 	text := fmt.Sprintf("the history is added up only until %s, so later figures would be too low. Try again in a few minutes. "+
-		"The page and the JSON export have the figures so far", moment.Format(p.CompleteUntil))
+		"The page and the JSON export have the figures so far", timetext.Format(p.CompleteUntil))
 	return messageView(http.StatusServiceUnavailable, "This export would be incomplete.", text)
 }
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
 )
 
 // RestrictionFile is a RestrictionMarker on disk: a line that names the authority, and a line of JSON for each

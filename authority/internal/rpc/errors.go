@@ -22,10 +22,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 )
 
 // ToStatus is the one place that translates the errors of the use cases to gRPC statuses.
@@ -146,5 +146,5 @@ func formatRefusal(scope string, a lease.Answer) string {
 	if h.Node != "" {
 		text += " on node " + h.Node
 	}
-	return fmt.Sprintf("%s with epoch %d since %s", text, h.Epoch, moment.Format(h.Since.UTC()))
+	return fmt.Sprintf("%s with epoch %d since %s", text, h.Epoch, timetext.Format(h.Since.UTC()))
 }

@@ -5,8 +5,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/refusal"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/rules/refusal"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 )
 
 // ToExplainResponse converts what has become of a request. now is the time of the store.

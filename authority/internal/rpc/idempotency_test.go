@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/idempotency"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 )
 
 // deployRequest is a request of some tenant; body is what it says.
@@ -205,7 +205,7 @@ func TestWatchKey_SendsNewsWhenTheExecutionEnds(t *testing.T) {
 	executor := b.join("node-a", "acme")
 	waiter := b.connect("node-b", "acme")
 	register := waiter.registerFrame()
-	register.Abilities = ability.List()
+	register.Abilities = compat.List()
 	waiter.session = waiter.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: register}}).GetRegistered().GetSession()
 	first := executor.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Begun)
 

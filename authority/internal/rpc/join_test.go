@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/join"
 	"github.com/forgeyard/concurrency/authority/internal/auth/join/jointest"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // allowDeployers adds a rule for the nodes deploy-* of acme, and returns a token that it accepts.

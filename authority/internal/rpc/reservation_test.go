@@ -15,7 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 const board = "acme/device:board-1"

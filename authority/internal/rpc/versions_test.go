@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
 )
 
 // withUnknownField adds a field to a message, as a program of a later version would send it.
@@ -59,7 +59,7 @@ func TestANewerSidecarKeepsItsLeases(t *testing.T) {
 	a := b.connect("node-a", "acme")
 	got := a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: withUnknownField(a.registerFrame(), 77)}}).GetRegistered()
 	require.Equal(t, "registered", got.GetCode())
-	require.Equal(t, ability.List(), got.GetAbilities())
+	require.Equal(t, compat.List(), got.GetAbilities())
 	a.session = got.GetSession()
 	beat := withUnknownField(&pb.Heartbeat{Session: a.session, Nonce: a.nonce}, 77)
 	require.Equal(t, "renewed", a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: beat}}).GetHeartbeat().GetCode())
@@ -94,7 +94,7 @@ func TestADecisionOfANewerCommandLineIsRefused(t *testing.T) {
 	admin := b.as("admin")
 	st, err := admin.GetStatus(t.Context(), &pb.GetStatusRequest{})
 	require.NoError(t, err)
-	require.Equal(t, ability.List(), st.GetAbilities())
+	require.Equal(t, compat.List(), st.GetAbilities())
 	_, err = admin.RevokeNode(t.Context(), withUnknownField(&pb.RevokeNodeRequest{Node: "node-a", Reason: "stolen"}, 77))
 	require.Equal(t, codes.FailedPrecondition, status.Code(err))
 	require.ErrorContains(t, err, "field 77 of RevokeNodeRequest; upgrade the authority")

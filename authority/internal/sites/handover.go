@@ -13,8 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
-	"github.com/forgeyard/concurrency/shared/domain"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // InTheWay is the reason of a handover that has obstacles.
@@ -101,7 +101,7 @@ func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish)
 		return Domain{}, err
 	}
 	if w.Timeout < 0 {
-		return Domain{}, &input.Error{Field: "timeout", Value: moment.Short(w.Timeout), Problem: "must not be negative"}
+		return Domain{}, &input.Error{Field: "timeout", Value: timetext.Short(w.Timeout), Problem: "must not be negative"}
 	}
 	want.IgnorePolicies = w.IgnorePolicies || w.Offline
 	want.Timeout = w.Timeout

@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
-	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
 func TestTheListAroundAPatternHasItsDomainAndThoseInsideIt(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
-	"github.com/forgeyard/concurrency/shared/domain"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // Overview is what an operator sees of sites and domains.
@@ -190,9 +190,9 @@ func describeHandoverTimeout(r domain.Row, now time.Time) string {
 	last := r.TimedOut
 	switch {
 	case r.Handover.Timeout > 0:
-		return "; the handover times out at " + moment.Format(r.Handover.Deadline().UTC())
+		return "; the handover times out at " + timetext.Format(r.Handover.Deadline().UTC())
 	case last.To != "" && now.Sub(last.Deadline()) < timeoutShownFor:
-		at := moment.Format(last.Deadline().UTC())
+		at := timetext.Format(last.Deadline().UTC())
 		return fmt.Sprintf("; the handover to %s timed out after %s, at %s", last.To, last.Timeout, at)
 	}
 	return ""
@@ -206,7 +206,7 @@ func remoteDomainCondition(r domain.Row) (Condition, string) {
 		return Arriving, "handed to this site, which asks " + r.Site + " for it"
 	case r.Last.Action == domain.TakenOver:
 		by := strings.TrimPrefix(r.Last.By, access.PersonPrefix)
-		return Elsewhere, fmt.Sprintf("taken over %s by %s", moment.Format(r.Last.At.UTC()), by)
+		return Elsewhere, fmt.Sprintf("taken over %s by %s", timetext.Format(r.Last.At.UTC()), by)
 	}
 	return Elsewhere, "ok"
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // TakeOver is an operator's statement that no replica of another site has reached its database
@@ -125,12 +125,12 @@ func (s *Service) checkSitesAreDown(ctx context.Context, r domaincache.Records, 
 		ago := r.Now.Sub(heardAt)
 		if wasHeard && ago.Abs() < s.cfg.DownFor {
 			return domain.Refuse(domain.StillUp, "site %s responded %s ago, and must have been down for %s",
-				name, moment.Short(ago.Round(time.Second)), moment.Short(s.cfg.DownFor))
+				name, timetext.Short(ago.Round(time.Second)), timetext.Short(s.cfg.DownFor))
 		}
 	}
 	if r.Now.Sub(t.DownSince) < s.cfg.DownFor {
 		return domain.Refuse(domain.StillUp, "down since %s: the other site must have been down for %s, and it is %s",
-			moment.Format(t.DownSince.UTC()), moment.Short(s.cfg.DownFor), moment.Format(r.Now.UTC()))
+			timetext.Format(t.DownSince.UTC()), timetext.Short(s.cfg.DownFor), timetext.Format(r.Now.UTC()))
 	}
 	return nil
 }

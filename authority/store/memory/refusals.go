@@ -9,7 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/refusal"
+	"github.com/forgeyard/concurrency/shared/rules/refusal"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/enlist"
-	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/authority/store/restorecheck"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -50,7 +50,7 @@ type replicaRow struct {
 
 // Outside is the restore marker of a replica: the file that outlives its process. The zero value
 // is a missing file, and a copy of the value is a copy of the file.
-type Outside struct{ record enlist.Record }
+type Outside struct{ record restorecheck.Record }
 
 func (db *Database) replicaStatus() store.Standing {
 	a, now := &db.authority, db.now()
@@ -145,7 +145,7 @@ func (s *Store) saveMarker() {
 
 // lastMarker returns what this process knows of the database or, before its first registration, what
 // the restore marker has.
-func (s *Store) lastMarker() enlist.Record {
+func (s *Store) lastMarker() restorecheck.Record {
 	if s.own.Replica == "" && s.opts.Outside != nil {
 		return s.opts.Outside.record
 	}
@@ -169,7 +169,7 @@ func (s *Store) PrepareSwitchover(ctx context.Context, nonce string) error {
 // Enlist implements store.Store: it registers the replica.
 func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	var st store.Standing
-	own := enlist.Record{Replica: inc.ID}
+	own := restorecheck.Record{Replica: inc.ID}
 	err := s.runWriteWithRetries(ctx, "Enlist", func(c *call) (err error) {
 		own.Commits = s.ackedCommits(inc.ID) + 1
 		st, err = c.registerReplica(inc, own.Commits)
@@ -200,7 +200,7 @@ func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Stan
 	if err := c.runHook(Point{Step: StepLocked}, store.ErrUnavailable); err != nil {
 		return store.Standing{}, err
 	}
-	d, err := enlist.Decide(c.registrationFacts(inc, last.Replica), inc, last, first)
+	d, err := restorecheck.Decide(c.registrationFacts(inc, last.Replica), inc, last, first)
 	if err != nil {
 		return store.Standing{}, err
 	}
@@ -222,9 +222,9 @@ func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Stan
 }
 
 // registrationFacts reads what the decision needs. former is the replica that the restore marker names.
-func (db *Database) registrationFacts(inc store.Incarnation, former string) enlist.Found {
+func (db *Database) registrationFacts(inc store.Incarnation, former string) restorecheck.Found {
 	a := db.authority
-	f := enlist.Found{Standing: db.replicaStatus(), Authority: db.AuthorityID(), Stored: a.registeredWith, UnsureAt: a.unsureAt}
+	f := restorecheck.Found{Standing: db.replicaStatus(), Authority: db.AuthorityID(), Stored: a.registeredWith, UnsureAt: a.unsureAt}
 	f.CutAt = a.dataLossAt
 	f.Pausing = a.pausing
 	f.ReclaimsIn = a.reclaimsIn
@@ -249,7 +249,7 @@ func (db *Database) registrationFacts(inc store.Incarnation, former string) enli
 
 // commitDataLoss commits the changes that a data loss makes to the scopes and leases. Without a
 // data loss it commits no change. It returns store.EarliestOpenLoss.
-func (c *call) commitDataLoss(inc store.Incarnation, d enlist.Decision) (since time.Time, err error) {
+func (c *call) commitDataLoss(inc store.Incarnation, d restorecheck.Decision) (since time.Time, err error) {
 	st := d.Standing
 	l := store.Loaded{Now: st.Now, Generation: st.Generation, Identity: st.Identity}
 	if !st.Cut || inc.Forget == nil {
@@ -286,7 +286,7 @@ func (r *records) postponeSessionEnds(since, to time.Time) {
 	}
 }
 
-func (r *records) saveAuthority(d enlist.Decision) {
+func (r *records) saveAuthority(d restorecheck.Decision) {
 	a, st := &r.authority, d.Standing
 	a.generation = st.Generation
 	a.registeredWith = st.Identity
@@ -304,13 +304,13 @@ func (r *records) saveAuthority(d enlist.Decision) {
 func (db *Database) saveReplicas(inc store.Incarnation, st store.Standing, commits int64) {
 	now := db.now()
 	for _, r := range db.replicas.scan(matchAll) {
-		if r.id != inc.ID && (st.Cut || now.Sub(r.renewedAt) > enlist.Kept(inc)) {
+		if r.id != inc.ID && (st.Cut || now.Sub(r.renewedAt) > restorecheck.Kept(inc)) {
 			db.replicas.delete(r)
 		} else if st.Raised {
 			kept := *r
 			kept.checkIn = ""
 			if st.Switchover {
-				kept.commits += enlist.Skipped
+				kept.commits += restorecheck.Skipped
 			}
 			db.replicas.put(kept)
 		}

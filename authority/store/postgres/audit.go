@@ -7,9 +7,9 @@ import (
 	"sync"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/listsql"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
-	"github.com/forgeyard/concurrency/authority/store/listsql"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 // lineColumns bounds the time: a row that was changed to 'infinity' must still be readable.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/enlist"
+	"github.com/forgeyard/concurrency/authority/store/restorecheck"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -28,7 +28,7 @@ func TestARunningReplicaLeavesASwappedDatabaseAlone(t *testing.T) {
 
 			require.ErrorIs(t, r.grant(s), store.ErrBehind)
 			_, err := s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Witness: before.Generation, Used: before.Generation})
-			var refusal *enlist.ForeignStoreError
+			var refusal *restorecheck.ForeignStoreError
 			require.ErrorAs(t, err, &refusal)
 			require.Equal(t, name == "empty", refusal.Empty)
 			require.ErrorAs(t, s.Record(t.Context(), lease.Audit{Actor: "test", Action: "test"}), &refusal)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // newSerializableDatabase makes a database whose default isolation level is SERIALIZABLE, and whose

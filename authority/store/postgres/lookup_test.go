@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store/postgres"
-	"github.com/forgeyard/concurrency/shared/pgtest"
-	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
+	"github.com/forgeyard/concurrency/shared/transport/lookup/lookuptest"
 )
 
 func TestStore_ConnectsWhileTheNameServerIsSilent(t *testing.T) {

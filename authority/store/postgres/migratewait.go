@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // This file retries a migration that gets no lock, and says who holds it.
@@ -155,5 +155,5 @@ func (w lockWaiter) readBlockers(ctx context.Context) blockers {
 }
 
 func (w lockWaiter) printWait(b blockers, next string) {
-	fmt.Fprintf(w.progress, "the migration is blocked by %s. %s; %s\n", plaintext.Visible(b.description), next, b.adviseNextStep())
+	fmt.Fprintf(w.progress, "the migration is blocked by %s. %s; %s\n", safetext.Visible(b.description), next, b.adviseNextStep())
 }

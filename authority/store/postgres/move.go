@@ -14,7 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/admin/move"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/enlist"
+	"github.com/forgeyard/concurrency/authority/store/restorecheck"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
@@ -46,7 +46,7 @@ type moveTarget struct {
 	cfg      Config
 	conn     *pgx.Conn // always in a transaction
 	columns  []move.Column
-	marker   enlist.Record // set by Finish
+	marker   restorecheck.Record // set by Finish
 	progress io.Writer
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/authority/store/storetest"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // history is 5,000 rows of each kind on 500 scopes. One in 250 has not ended.

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
+	"github.com/forgeyard/concurrency/authority/store/restorecheck"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
@@ -106,7 +106,7 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dataLossTimeout)
 	defer cancel()
 	var st store.Standing
-	var e enlist.Found
+	var e restorecheck.Found
 	if inc.Recover == "" { // root may run that, and the service could not open its lock file
 		s.self.tryLockMarker()
 	}
@@ -119,7 +119,7 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 			if e, ended, err = s.loadRegistrationFacts(ctx, conn, inc, last); err != nil {
 				return nil, err
 			}
-			d, err := enlist.Decide(e, inc, last.Record, first)
+			d, err := restorecheck.Decide(e, inc, last.Record, first)
 			if err != nil {
 				return nil, s.disconnectIfForeign(err)
 			}
@@ -135,14 +135,14 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 		return store.Standing{}, err
 	}
 	s.cache.invalidate()
-	unsaved := s.self.recordRegistration(enlist.Record{Authority: e.Authority, Replica: inc.ID, Commits: commits, Generation: st.Generation, At: st.Now, Longest: st.Longest})
+	unsaved := s.self.recordRegistration(restorecheck.Record{Authority: e.Authority, Replica: inc.ID, Commits: commits, Generation: st.Generation, At: st.Now, Longest: st.Longest})
 	st.Memory = errors.Join(problem, unsaved)
 	return st, nil
 }
 
 // loadRegistrationFacts does not count a predecessor as live that is known to have ended. It
 // returns its id as ended.
-func (s *Store) loadRegistrationFacts(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, last restoreMarker) (e enlist.Found, ended string, err error) {
+func (s *Store) loadRegistrationFacts(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, last restoreMarker) (e restorecheck.Found, ended string, err error) {
 	e, live, err := s.lockAndReadReplicas(ctx, conn, inc, last.Replica)
 	e.Others = len(live)
 	if slices.Contains(live, last.Replica) && s.self.isSuccessorOf(last) && canRaiseOnRestart(e) {
@@ -153,7 +153,7 @@ func (s *Store) loadRegistrationFacts(ctx context.Context, conn *pgxpool.Conn, i
 
 // lockAndReadReplicas begins the transaction of a registration. live lists the other replicas that
 // have renewed their rows recently.
-func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, former string) (e enlist.Found, live []string, err error) {
+func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, former string) (e restorecheck.Found, live []string, err error) {
 	p := &pgx.Batch{}
 	p.Queue(beginReadCommitted)
 	p.Queue(s.txSettings)
@@ -182,18 +182,18 @@ func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc
 	return e, live, translateError(err)
 }
 
-func buildRegistrationWrites(inc store.Incarnation, d enlist.Decision, commits int64, ended string) *pgx.Batch {
+func buildRegistrationWrites(inc store.Incarnation, d restorecheck.Decision, commits int64, ended string) *pgx.Batch {
 	w, st := &pgx.Batch{}, d.Standing
 	w.Queue(`UPDATE authority SET generation = $1, system_id = $2, timeline = $3, switchover = CASE WHEN $4 THEN '' ELSE switchover END,
 		cut_at = $5, unsure_at = $6, longest = $7, pausing = $8, reclaims_in = $9`,
 		int32(st.Generation), st.Identity.System, st.Identity.Timeline, st.Switchover, d.CutAt, d.UnsureAt, st.Longest, st.Pausing, int32(st.ReclaimsIn))
 	w.Queue(`UPDATE authority SET id = $1 WHERE id <> $1`, d.Authority)
-	w.Queue(`DELETE FROM incarnation WHERE id <> $1 AND (renewed_at < clock_timestamp() - $2::interval OR $3)`, inc.ID, enlist.Kept(inc), st.Cut)
+	w.Queue(`DELETE FROM incarnation WHERE id <> $1 AND (renewed_at < clock_timestamp() - $2::interval OR $3)`, inc.ID, restorecheck.Kept(inc), st.Cut)
 	if ended != "" { // nor will it be live for the start after this one
 		w.Queue(`UPDATE incarnation SET renewed_at = least(renewed_at, clock_timestamp() - $2::interval) WHERE id = $1`, ended, inc.Live)
 	}
 	if st.Switchover {
-		w.Queue(`UPDATE incarnation SET commits = commits + $1 WHERE knows_sites OR (SELECT domains = '' FROM authority)`, int64(enlist.Skipped))
+		w.Queue(`UPDATE incarnation SET commits = commits + $1 WHERE knows_sites OR (SELECT domains = '' FROM authority)`, int64(restorecheck.Skipped))
 	}
 	if st.Raised {
 		w.Queue(`UPDATE incarnation SET check_in = '' WHERE check_in <> ''`)

@@ -14,12 +14,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/authority/store/internal/overwrite"
-	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/authority/store/restorecheck"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/filelock"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
+	"github.com/forgeyard/concurrency/shared/host/filelock"
 )
 
 // replicaState is what this process knows of its row in the database.
@@ -27,8 +27,8 @@ type replicaState struct {
 	path string // of the restore marker; empty: there is none
 
 	mu      sync.Mutex
-	record  enlist.Record // Replica is empty before Enlist
-	foreign error         // the file is not a restore marker, so it must not be replaced
+	record  restorecheck.Record // Replica is empty before Enlist
+	foreign error               // the file is not a restore marker, so it must not be replaced
 	writing sync.Mutex
 	inPlace overwrite.Writer
 
@@ -92,7 +92,7 @@ func (o *replicaState) recordCommit(mine replicaRow) {
 }
 
 // recordRegistration starts a new record, and writes it to the restore marker.
-func (o *replicaState) recordRegistration(r enlist.Record) error {
+func (o *replicaState) recordRegistration(r restorecheck.Record) error {
 	o.mu.Lock()
 	o.record = r
 	o.mu.Unlock()
@@ -145,7 +145,7 @@ const maxGenerationLead = 4 * time.Hour
 
 // restoreMarker is the content of the restore marker file.
 type restoreMarker struct {
-	enlist.Record
+	restorecheck.Record
 	// Lock names the lock that the replica holds for as long as it lives; empty: it holds none. The name
 	// is of one boot and one inode, so a copy of the folder proves nothing.
 	Lock string `json:"lock,omitempty"`
@@ -199,14 +199,14 @@ func (o *replicaState) findEndedPredecessor() string {
 }
 
 // canRaiseOnRestart reports whether a quick restart may raise the generation.
-func canRaiseOnRestart(f enlist.Found) bool {
+func canRaiseOnRestart(f restorecheck.Found) bool {
 	limit, err := epoch.Raise(0, 0, f.Now.Add(maxGenerationLead))
 	return err == nil && f.Generation < limit
 }
 
 const authorityQuery = `SELECT id, generation FROM authority`
 
-// CheckAuthority fails with *enlist.ForeignStoreError if the restore marker is of another authority.
+// CheckAuthority fails with *restorecheck.ForeignStoreError if the restore marker is of another authority.
 func (s *Store) CheckAuthority(ctx context.Context) error {
 	last, _, _ := s.self.loadLastMarker() // Enlist reports a problem
 	return s.compareAuthority(last.Authority, s.pool.QueryRow(ctx, authorityQuery))
@@ -219,7 +219,7 @@ func (s *Store) compareAuthority(expected string, row pgx.Row) error {
 	if err := row.Scan(&found, &generation); err != nil {
 		return translateError(err)
 	}
-	return s.nameMarker(enlist.CheckAuthority(expected, found, generation))
+	return s.nameMarker(restorecheck.CheckAuthority(expected, found, generation))
 }
 
 // nameMarker adds the path of the restore marker to a refusal of the store.
@@ -252,7 +252,7 @@ func (s *Store) prepareConnection(ctx context.Context, conn *pgx.Conn) error {
 // disconnectIfForeign closes all connections if err is a refusal of the store, and returns err. Behind a
 // pooler, or when the schema is replaced, connections outlive their database.
 func (s *Store) disconnectIfForeign(err error) error {
-	if _, isForeign := errors.AsType[*enlist.ForeignStoreError](err); !isForeign {
+	if _, isForeign := errors.AsType[*restorecheck.ForeignStoreError](err); !isForeign {
 		return err
 	}
 	s.resetPools()

@@ -10,8 +10,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
 const sitesQuery = `SELECT ` + statusColumns + `, a.cut_at, a.pausing, coalesce((SELECT body FROM site_state WHERE version = a.domains), ''),

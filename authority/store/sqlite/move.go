@@ -15,7 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/admin/move"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
-	"github.com/forgeyard/concurrency/shared/filelock"
+	"github.com/forgeyard/concurrency/shared/host/filelock"
 )
 
 // movedSchema is the schema version of a file that was moved. Releases that know no move refuse it as too new.

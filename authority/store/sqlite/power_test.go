@@ -10,7 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
-	"github.com/forgeyard/concurrency/shared/atomicfile/disktest"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile/disktest"
 )
 
 // The restore marker is written with package atomicfile, which waits for the disk.

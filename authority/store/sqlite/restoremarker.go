@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/authority/store/internal/overwrite"
-	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/authority/store/restorecheck"
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/filelock"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
+	"github.com/forgeyard/concurrency/shared/host/filelock"
 )
 
 // markerFile is the file of the restore marker. A database that is behind the marker was restored.
@@ -126,7 +126,7 @@ func (m markerFile) save(r restoreMarker) error {
 	return nil
 }
 
-// CheckAuthority fails with *enlist.ForeignStoreError if the restore marker is of another authority. It
+// CheckAuthority fails with *restorecheck.ForeignStoreError if the restore marker is of another authority. It
 // also rejects a file that the authority has left for Postgres, until a declared data loss brings it back.
 func (s *Store) CheckAuthority(ctx context.Context) error {
 	marker, err := s.marker.load()
@@ -137,7 +137,7 @@ func (s *Store) CheckAuthority(ctx context.Context) error {
 	if err := s.read.QueryRowContext(ctx, `SELECT id, generation FROM authority`).Scan(&st.Identity.System, &st.Generation); err != nil {
 		return translateError(err)
 	}
-	err = enlist.CheckAuthority(marker.Authority, st.Identity.System, st.Generation)
+	err = restorecheck.CheckAuthority(marker.Authority, st.Identity.System, st.Generation)
 	if err == nil && marker.Replica != "" {
 		err = errLeftForPostgres
 	}
@@ -151,7 +151,7 @@ var errLeftForPostgres = errors.New("the authority has gone on with Postgres, so
 // settleAuthority returns the id that the file has after a registration, and writes it. st is the status
 // of the file.
 func (s *Store) settleAuthority(ctx context.Context, tx writeTx, marker restoreMarker, st store.Standing, inc store.Incarnation) (string, error) {
-	id, err := enlist.ChooseAuthority(marker.Authority, st.Identity.System, st.Generation, inc)
+	id, err := restorecheck.ChooseAuthority(marker.Authority, st.Identity.System, st.Generation, inc)
 	if err != nil || id == st.Identity.System {
 		return id, s.nameMarker(err)
 	}

@@ -26,7 +26,7 @@ func List(root string) ([]Release, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, err := os.ReadFile(filepath.Join(root, "shared/buildinfo/releases.txt"))
+	list, err := os.ReadFile(filepath.Join(root, "shared/host/buildinfo/releases.txt"))
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 // clockTolerance is by how much the clock of a database may be wrong before a replica has to notice.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 )
 
 // This file judges the queues of kept scopes. It knows the requests that have been written since the last data

@@ -18,7 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/history"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/promise"
-	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 // TestTorture is one run: SEED decides the schedule, FOR how long it lasts.

@@ -20,12 +20,12 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
-	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 const (
 	// examples has the configurations, which the tests of the command use too.
-	examples = "../../../sidecar/cmd/forgeyard/internal/convert/testdata/"
+	examples = "../../../sidecar/internal/convert/testdata/"
 	// waitTimeout bounds every wait of these tests.
 	waitTimeout = 2 * time.Minute
 	// work is the command of every job. It runs until its input ends.

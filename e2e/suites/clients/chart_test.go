@@ -12,7 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/shared/archtest"
+	"github.com/forgeyard/concurrency/shared/testkit/archtest"
 )
 
 const chartGuide = "../../../deploy/helm/README.md"

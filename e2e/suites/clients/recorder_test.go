@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/guard"
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // arrival is a request that has reached the server, and is neither GET nor HEAD.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/archtest"
+	"github.com/forgeyard/concurrency/shared/testkit/archtest"
 )
 
 const remoteWorkGuide = "../../../docs/guides/remote-work.md"

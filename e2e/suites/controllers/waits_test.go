@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/shards"
 	"github.com/forgeyard/concurrency/shared/guard/postgres"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // recordWriters lets each row of the guide's table say who has written it last.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // nginxConfig surrounds an upstream block and a server block, and keeps all files in the folder of the test.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
-	"github.com/forgeyard/concurrency/shared/archtest"
+	"github.com/forgeyard/concurrency/shared/testkit/archtest"
 )
 
 // askDevice prints the serial number of the label, of the phone behind adb, and of the board behind ser2net.

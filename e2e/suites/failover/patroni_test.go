@@ -24,7 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/proctree"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // replication says what a commit waits for.

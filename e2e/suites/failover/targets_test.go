@@ -22,7 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/loopssh"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // serveSSH runs the sshd $1 from the current folder. $0 is the port.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
-	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 const dev = `forgeyard dev`
@@ -40,12 +40,12 @@ type daemon struct {
 
 func (n *newcomer) findDaemons() (authority, sidecar daemon) {
 	n.t.Helper()
-	return n.findDaemon(n.devDir()), n.findDaemon(filepath.Dir(places.DevSocket(n.devDir())))
+	return n.findDaemon(n.devDir()), n.findDaemon(filepath.Dir(defaultpath.DevSocket(n.devDir())))
 }
 
 func (n *newcomer) findDaemon(dir string) daemon {
 	n.t.Helper()
-	text, err := os.ReadFile(filepath.Join(dir, places.ReadyFile))
+	text, err := os.ReadFile(filepath.Join(dir, defaultpath.ReadyFile))
 	require.NoError(n.t, err)
 	var ready struct{ PID int }
 	require.NoError(n.t, json.Unmarshal(text, &ready))
@@ -85,7 +85,7 @@ func (n *newcomer) copyPrograms(names ...string) string {
 	dir := shortdir.New(n.t)
 	exectest.Open(n.t, dir, 0o755)
 	for _, name := range names {
-		n.requireSuccess(places.CommandLine("install", "-m", "755", filepath.Join(n.bin, name), dir))
+		n.requireSuccess(defaultpath.CommandLine("install", "-m", "755", filepath.Join(n.bin, name), dir))
 	}
 	return dir
 }
@@ -233,9 +233,9 @@ func TestDev_PrintedCommandsBypassAnotherInstallation(t *testing.T) {
 	productionService, s := startService(t), startService(t)
 	production.startDev(productionService)
 	n.environ = append(n.environ,
-		places.SocketVariable+"="+places.DevSocket(production.devDir()),
-		places.ConfigVariable+"="+filepath.Join(production.devDir(), places.OperatorFile),
-		"FORGEYARD_SIDECAR_DATA_DIR="+filepath.Dir(places.DevSocket(production.devDir())),
+		defaultpath.SocketVariable+"="+defaultpath.DevSocket(production.devDir()),
+		defaultpath.ConfigVariable+"="+filepath.Join(production.devDir(), defaultpath.OperatorFile),
+		"FORGEYARD_SIDECAR_DATA_DIR="+filepath.Dir(defaultpath.DevSocket(production.devDir())),
 		"FORGEYARD_AUTHORITY_STORE_KIND=postgres")
 
 	screen, next := n.openTerminal(dev + " --provider plans=" + s.url)
@@ -263,7 +263,7 @@ func TestDev_SaysWhyItCannotStart(t *testing.T) {
 	} {
 		n.requireFailure(command, want)
 	}
-	require.NoFileExists(t, filepath.Join(n.devDir(), places.ReadyFile), "the authority was stopped again")
+	require.NoFileExists(t, filepath.Join(n.devDir(), defaultpath.ReadyFile), "the authority was stopped again")
 	n.openTerminal(alone + "/" + dev) // the daemons are in PATH
 }
 

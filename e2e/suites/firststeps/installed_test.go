@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 )
 
 // newMachineOwner returns a newcomer who may change /etc and /run. Call it after ownnet.Enter.
@@ -27,17 +27,17 @@ func TestDev_DoesNotStandInForATeam(t *testing.T) {
 	n, s := newMachineOwner(t), startService(t)
 	client, err := filepath.Abs("../../../sidecar/client/python")
 	require.NoError(t, err)
-	findInPython := places.CommandLine("env", "PYTHONPATH="+client, "python3", "-B", "-c", "import forgeyard; print(forgeyard._find_socket())")
+	findInPython := defaultpath.CommandLine("env", "PYTHONPATH="+client, "python3", "-B", "-c", "import forgeyard; print(forgeyard._find_socket())")
 	n.startDev(s)
 
-	for _, file := range []string{"/etc/forgeyard/join.token", filepath.Join(n.home, places.UserConfig)} {
-		require.NotContains(t, n.requireSuccess(findInPython), places.UnitSocket)
-		n.requireSuccess(places.CommandLine("install", "-D", "/dev/null", file))
+	for _, file := range []string{"/etc/forgeyard/join.token", filepath.Join(n.home, defaultpath.UserConfig)} {
+		require.NotContains(t, n.requireSuccess(findInPython), defaultpath.UnitSocket)
+		n.requireSuccess(defaultpath.CommandLine("install", "-D", "/dev/null", file))
 
-		n.requireFailure(deploy, places.UnitSocket)
-		n.requireFailure(`forgeyard acquire --scope acme/environment:prod --for 1m`, places.UnitSocket)
-		n.requireFailure(`forgeyard leases`, places.UserConfig)
-		require.Contains(t, n.requireSuccess(findInPython), places.UnitSocket)
+		n.requireFailure(deploy, defaultpath.UnitSocket)
+		n.requireFailure(`forgeyard acquire --scope acme/environment:prod --for 1m`, defaultpath.UnitSocket)
+		n.requireFailure(`forgeyard leases`, defaultpath.UserConfig)
+		require.Contains(t, n.requireSuccess(findInPython), defaultpath.UnitSocket)
 
 		export := n.requireFailure(dev, "use it after this line:")
 		n.requireSuccess(export + "; forgeyard leases && " + deploy)

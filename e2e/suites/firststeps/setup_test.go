@@ -18,7 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 )
 
 // waitTimeout bounds every wait of these tests.
@@ -35,7 +35,7 @@ type newcomer struct {
 
 func newNewcomer(t *testing.T) *newcomer {
 	t.Helper()
-	if machine := places.Of(nil); machine.Socket("") != "" || machine.OperatorConfig() != "" {
+	if machine := defaultpath.Of(nil); machine.Socket("") != "" || machine.OperatorConfig() != "" {
 		t.Skip("this machine has a sidecar or an authority of its own, which the programs find first")
 	}
 	bin := fixture.Programs(t)
@@ -48,7 +48,7 @@ func newNewcomer(t *testing.T) *newcomer {
 		bin:  bin,
 		environ: []string{
 			"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + home, "XDG_RUNTIME_DIR=" + runtime, "XDG_STATE_HOME=",
-			places.SocketVariable + "=", places.ConfigVariable + "=", "http_proxy=", "HTTP_PROXY=",
+			defaultpath.SocketVariable + "=", defaultpath.ConfigVariable + "=", "http_proxy=", "HTTP_PROXY=",
 		},
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/web"
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 var shippedTimes = flag.Bool("shipped-times", false, "do not shorten the times of the alerts about devices")

@@ -22,8 +22,8 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // The exit codes of doctor.

@@ -21,7 +21,7 @@ import (
 
 	"github.com/forgeyard/concurrency/docs/examples/operate/webhook"
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 const secretPath = "/hooks/s3cret"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 )
 
 func TestRefusalsAreTypedAndSayWhatToDo(t *testing.T) {
@@ -136,6 +136,6 @@ tried = []
 os.access = lambda path, mode: tried.append(path)
 print("found", forgeyard._find_socket(), *tried)
 `), 0o600))
-	require.Equal(t, places.UnitSocket+" "+places.UnitSocket+" "+places.StatusSocket+" /run/user/7/forgeyard/sidecar.sock /home/ann/.local/state/forgeyard/sidecar.sock",
+	require.Equal(t, defaultpath.UnitSocket+" "+defaultpath.UnitSocket+" "+defaultpath.StatusSocket+" /run/user/7/forgeyard/sidecar.sock /home/ann/.local/state/forgeyard/sidecar.sock",
 		s.startPython("", "find.py").waitForLine("found"))
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/device"
 	"github.com/forgeyard/concurrency/e2e/promise"
-	"github.com/forgeyard/concurrency/shared/archtest"
+	"github.com/forgeyard/concurrency/shared/testkit/archtest"
 )
 
 // readFirstExample returns the program that the guide prints.

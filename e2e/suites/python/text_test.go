@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 func TestErrorsAndLogRecords_AreEscapedAsByTheCommand(t *testing.T) {
@@ -28,7 +28,7 @@ for text in sys.argv[1:]:
 	}
 	var want strings.Builder
 	for _, text := range texts {
-		want.WriteString(strings.Repeat(plaintext.Visible(text)+"\n", 2))
+		want.WriteString(strings.Repeat(safetext.Visible(text)+"\n", 2))
 	}
 	s := startStack(t, "free")
 	printer := s.startPython("", append([]string{"-X", "utf8", "-c", printEach}, texts...)...)

@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/shared/atomicfile/disktest"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile/disktest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 	"github.com/forgeyard/concurrency/sidecar"
 )
 

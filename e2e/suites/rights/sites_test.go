@@ -12,7 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // siteActions are rows of the table. Its authority is no site, so a rule refuses whoever has the right.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 // This file has what the tables of dead and of healthy jobs share: a job of docs/ci.md, and the job behind it.

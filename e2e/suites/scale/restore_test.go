@@ -21,8 +21,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/measure"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // BenchmarkRestore measures the CPU time from a restore to the first grant, with a hundred idle scopes and

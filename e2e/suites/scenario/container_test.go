@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 // TestI5_AFrozenContainerIsSilentBeforeTheNextGrant: a container is paused in the middle of an

@@ -12,17 +12,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 )
 
 // runScriptAsJob runs a shell script with the sidecar s and without an operator's file.
 func (b *bench) runScriptAsJob(s *cluster.Sidecar, code int, script string) string {
 	b.t.Helper()
-	if places.Of(nil).OperatorConfig() != "" {
+	if defaultpath.Of(nil).OperatorConfig() != "" {
 		b.t.Skip("this machine has an operator's file, which is found first")
 	}
 	cmd := exec.CommandContext(timeoutContext(b.t, waitTimeout), "sh", "-ec", script)
-	cmd.Env = []string{"PATH=" + b.Bin + string(filepath.ListSeparator) + os.Getenv("PATH"), places.SocketVariable + "=" + s.Socket}
+	cmd.Env = []string{"PATH=" + b.Bin + string(filepath.ListSeparator) + os.Getenv("PATH"), defaultpath.SocketVariable + "=" + s.Socket}
 	out, _ := cmd.CombinedOutput() // the exit code is compared
 	require.Equal(b.t, code, cmd.ProcessState.ExitCode(), "%s\n%s", script, out)
 	return string(out)

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
@@ -39,7 +39,7 @@ func startCounterBench(t *testing.T) *counterBench {
 	return &counterBench{
 		recipeBench: b,
 		recipe:      regexp.MustCompile(`# Read the settings.*`).ReplaceAllLiteralString(printed, read),
-		asOperator:  places.ConfigVariable + "=" + b.Authority.OperatorConfig,
+		asOperator:  defaultpath.ConfigVariable + "=" + b.Authority.OperatorConfig,
 	}
 }
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
-	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 const policiesPage = "operate/policies.md"
@@ -101,8 +101,8 @@ func (b *recipeBench) startCaller(runner int, script string, variables ...string
 		"PATH=" + b.Bin + ":" + os.Getenv("PATH"),
 		"HOME=" + b.work,
 		"no_proxy=127.0.0.1",
-		places.ConfigVariable + "=",
-		places.SocketVariable + "=" + b.runners[runner].Socket,
+		defaultpath.ConfigVariable + "=",
+		defaultpath.SocketVariable + "=" + b.runners[runner].Socket,
 	}
 	process, err := cluster.Start(cluster.Command{
 		Name: "caller",

@@ -22,7 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/relay"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/guard"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // The longest session of the scenarios that cut the history: nobody is granted

@@ -9,7 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // The end of any httptest server closes the idle connections of the default client, also

@@ -17,7 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/relay"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
-	"github.com/forgeyard/concurrency/shared/textfile/savedtest"
+	"github.com/forgeyard/concurrency/shared/text/textfile/savedtest"
 )
 
 // siteShell is the shell of an operator at one site.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // step is a moment of a merge controller's work at which something is killed.

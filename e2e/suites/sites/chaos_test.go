@@ -118,7 +118,7 @@ func withoutGuard(t *testing.T) (bin string) {
 		return ""
 	}
 	require.Equal(t, "ask-first", name, "WITHOUT")
-	guard := mutants.Guard{Name: name, File: "shared/domain/row.go", Old: "r.Site == site && !r.Unconfirmed && !r.Blind", New: "r.Site == site"}
+	guard := mutants.Guard{Name: name, File: "shared/rules/domain/row.go", Old: "r.Site == site && !r.Unconfirmed && !r.Blind", New: "r.Site == site"}
 	root, err := filepath.Abs("../../..")
 	require.NoError(t, err)
 	overlay, err := guard.Overlay(root, t.TempDir())

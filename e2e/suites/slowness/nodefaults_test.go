@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/relay"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
 
 // nodeIncidents are the rows in which each runner renews its session, and the jobs that run go on.

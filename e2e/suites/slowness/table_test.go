@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
 
 // row is one thing that a renewal touches.

@@ -22,8 +22,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/internal/slowdisk"
 	"github.com/forgeyard/concurrency/e2e/relay"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 const (

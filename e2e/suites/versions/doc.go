@@ -1,6 +1,6 @@
 // Package versions tests the programs of this tree together with those of earlier releases.
 //
-// It holds tests only. They take the releases from shared/buildinfo/releases.txt. The programs of a release
+// It holds tests only. They take the releases from shared/host/buildinfo/releases.txt. The programs of a release
 // are built once from the history of the repository, and kept in ~/.cache/forgeyard-releases.
 //
 // Our programs call only those of the previous release, and run only beside its replicas and sites. The

@@ -10,7 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/released"
 	"github.com/forgeyard/concurrency/shared/guard"
 	"github.com/forgeyard/concurrency/shared/guard/postgres"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 func TestSQLGuard_IsInstalledOverEachReleaseUnderAnOpenTransaction(t *testing.T) {

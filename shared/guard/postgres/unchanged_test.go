@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/guard/postgres"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 // TestFC60_FC61_AServiceThatCannotBeChangedIsFencedByItsEnvironment: psql knows

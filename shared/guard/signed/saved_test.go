@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/guard/signed"
-	"github.com/forgeyard/concurrency/shared/textfile/savedtest"
+	"github.com/forgeyard/concurrency/shared/text/textfile/savedtest"
 )
 
 func TestKeysAreReadHoweverTheyWereSaved(t *testing.T) {

@@ -27,7 +27,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/storedrelease"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
@@ -88,7 +88,7 @@ func (n *Node) openParts(name string, c *Cluster) *parts {
 
 	failures := undelivered.InMemory()
 	p.deliveries = &egress.Deliveries{Gate: p.gate, Clock: n.machine, Log: log, Failures: failures, Timeout: settleTimeout}
-	p.kept = &localapi.KeptReleases{Folder: keptrelease.In(dir), Effects: p.journal, Failures: failures, Gate: p.gate, Clock: n.machine, Log: log}
+	p.kept = &localapi.KeptReleases{Folder: storedrelease.In(dir), Effects: p.journal, Failures: failures, Gate: p.gate, Clock: n.machine, Log: log}
 	p.keeper, err = keeper.New(keeper.Config{
 		Node:          name,
 		BootID:        boot,

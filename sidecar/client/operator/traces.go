@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/tracing"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/telemetry/tracing"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 )
 
 // traceReservationCall is a grpc.UnaryClientInterceptor that gives the request for a reservation a span.

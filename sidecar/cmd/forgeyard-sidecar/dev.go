@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/telemetry"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 )
@@ -35,7 +35,7 @@ func newDevCommand(environ []string) *cobra.Command {
 		Short:   "Run a sidecar for the dev authority of this machine",
 		Long:    devLong,
 		Args:    cmdline.NoArgs,
-		Example: "  forgeyard-sidecar dev " + places.CatchAllFlag,
+		Example: "  forgeyard-sidecar dev " + defaultpath.CatchAllFlag,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Node != "" && !identity.ValidName(identity.ShortenName(o.Node)) {
 				return cmdline.Usagef("--node %q: %s", o.Node, identity.NameRule)
@@ -81,7 +81,7 @@ type devSidecar struct {
 	out       io.Writer
 	environ   []string
 	cfg       sidecar.Config
-	authority places.DevAuthority
+	authority defaultpath.DevAuthority
 
 	authorityDir string
 }
@@ -90,20 +90,20 @@ type devSidecar struct {
 // starts it.
 func (d *devSidecar) findDevAuthority(o sidecar.DevOptions) error {
 	advice := "Start both with `forgeyard dev`, or the authority first, in another terminal: forgeyard-authority dev"
-	dir, err := places.Of(d.environ).Dev()
+	dir, err := defaultpath.Of(d.environ).Dev()
 	if o.Authority != "" {
 		dir, err = filepath.Abs(o.Authority)
-		advice = "Start one first, in another terminal: " + places.CommandLine("forgeyard-authority", "dev", "--data-dir", dir)
+		advice = "Start one first, in another terminal: " + defaultpath.CommandLine("forgeyard-authority", "dev", "--data-dir", dir)
 	}
 	if err != nil {
 		return fmt.Errorf("--authority %q: must name the data directory of the dev authority: %w", o.Authority, err)
 	}
 	o.Authority, d.authorityDir = dir, dir
 	d.authority, err = sidecar.Dev(o, &d.cfg)
-	if errors.Is(err, places.ErrNotServing) {
-		return fmt.Errorf("%w from %s. %s", places.ErrNotServing, dir, advice)
+	if errors.Is(err, defaultpath.ErrNotServing) {
+		return fmt.Errorf("%w from %s. %s", defaultpath.ErrNotServing, dir, advice)
 	}
-	return places.Foreign(err, "start an authority of your own with `forgeyard-authority dev --data-dir DIR`")
+	return defaultpath.Foreign(err, "start an authority of your own with `forgeyard-authority dev --data-dir DIR`")
 }
 
 // markDataDir links to a file of the dev authority. By that link, commands know a dev sidecar in any directory.
@@ -111,7 +111,7 @@ func (d *devSidecar) markDataDir() error {
 	if err := os.MkdirAll(d.cfg.DataDir, 0o700); err != nil {
 		return err
 	}
-	link := filepath.Join(d.cfg.DataDir, places.AddressesFile)
+	link := filepath.Join(d.cfg.DataDir, defaultpath.AddressesFile)
 	if _, err := os.Stat(link); err == nil {
 		return nil
 	}
@@ -119,16 +119,16 @@ func (d *devSidecar) markDataDir() error {
 	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return os.Symlink(filepath.Join(d.authorityDir, places.AddressesFile), link)
+	return os.Symlink(filepath.Join(d.authorityDir, defaultpath.AddressesFile), link)
 }
 
 // addDataDirAdvice adds to an error what helps when the data directory is not this process's to use.
 func (d *devSidecar) addDataDirAdvice(err error) error {
 	if errors.Is(err, cache.ErrInUse) {
 		return fmt.Errorf("a sidecar serves from %s already. To start a second one beside it, add %s",
-			d.cfg.DataDir, places.CommandLine(d.secondSidecarFlags()...))
+			d.cfg.DataDir, defaultpath.CommandLine(d.secondSidecarFlags()...))
 	}
-	return places.Foreign(err, "keep the files elsewhere with --data-dir DIR")
+	return defaultpath.Foreign(err, "keep the files elsewhere with --data-dir DIR")
 }
 
 // firstRunArguments returns the arguments of a first `forgeyard run`. Without a provider a confined
@@ -137,14 +137,14 @@ func firstRunArguments(cfg sidecar.Config, tenant string) []string {
 	if len(cfg.Providers) == 0 {
 		return []string{"--scope", tenant + "/environment:prod", "--", "sh", "-c", cfg.FirstCommand()}
 	}
-	return places.FirstRunArguments(tenant)
+	return defaultpath.FirstRunArguments(tenant)
 }
 
 // printNextSteps is the only output on standard output: `forgeyard dev` takes it for the signal that the sidecar serves.
 func (d *devSidecar) printNextSteps(ready sidecar.Ready) {
-	find := places.Of(d.environ)
+	find := defaultpath.Of(d.environ)
 	run := []string{"forgeyard", "run"}
-	if !places.IsSameFile(find.Socket(""), ready.Socket) {
+	if !defaultpath.IsSameFile(find.Socket(""), ready.Socket) {
 		run = append(run, "--socket", ready.Socket)
 	}
 	tenant, other := d.pickAllowedAndDeniedTenant()
@@ -164,5 +164,5 @@ List the leases with:
 
 %sCtrl-C stops the sidecar.
 
-`, ready.Node, places.CommandLine(run...), places.CommandLine(leases...), d.otherTenantAdvice(tenant, other))
+`, ready.Node, defaultpath.CommandLine(run...), defaultpath.CommandLine(leases...), d.otherTenantAdvice(tenant, other))
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 	"github.com/forgeyard/concurrency/sidecar"
 )
 
@@ -37,12 +37,12 @@ func TestDevMarksADataDirectoryWhoseFormerAuthorityIsGone(t *testing.T) {
 	t.Parallel()
 	d := devSidecar{cfg: sidecar.Config{DataDir: t.TempDir()}}
 	for _, authorityDir := range []string{t.TempDir(), t.TempDir()} {
-		addresses := filepath.Join(authorityDir, places.AddressesFile)
+		addresses := filepath.Join(authorityDir, defaultpath.AddressesFile)
 		require.NoError(t, os.WriteFile(addresses, nil, 0o600))
 		d.authorityDir = authorityDir
 		require.NoError(t, d.markDataDir())
 		require.NoError(t, d.markDataDir(), "a second start")
-		target, err := os.Readlink(filepath.Join(d.cfg.DataDir, places.AddressesFile))
+		target, err := os.Readlink(filepath.Join(d.cfg.DataDir, defaultpath.AddressesFile))
 		require.NoError(t, err)
 		require.Equal(t, addresses, target)
 		require.NoError(t, os.Remove(addresses))

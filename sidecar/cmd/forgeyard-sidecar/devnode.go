@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 	"github.com/forgeyard/concurrency/sidecar/client/operator"
 )
 
@@ -69,5 +69,5 @@ func (d *devSidecar) otherTenantAdvice(own, other string) string {
 		return ""
 	}
 	start := append([]string{"forgeyard-sidecar", "dev", "--authority", d.authorityDir}, d.secondSidecarFlags()...)
-	return fmt.Sprintf("This node enrolled for %s, not for %s. For scopes of %s, start another sidecar:\n\n  %s\n\n", own, other, other, places.CommandLine(start...))
+	return fmt.Sprintf("This node enrolled for %s, not for %s. For scopes of %s, start another sidecar:\n\n  %s\n\n", own, other, other, defaultpath.CommandLine(start...))
 }

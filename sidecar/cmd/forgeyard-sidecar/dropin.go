@@ -13,8 +13,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
-	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
 )
 
 // systemd reads these drop-ins before the override.conf of `systemctl edit`, so the operator's settings win.

@@ -19,10 +19,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/places"
-	"github.com/forgeyard/concurrency/shared/textfile"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
+	"github.com/forgeyard/concurrency/shared/text/textfile"
 	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
@@ -234,7 +234,7 @@ func (o initOptions) installFiles(ctx context.Context, out io.Writer, want setup
 }
 
 func (o initOptions) printStartCommand(out io.Writer, want setup.Options) {
-	start := places.CommandLine("forgeyard-sidecar", "run", "-c", want.In(setup.ConfigFile))
+	start := defaultpath.CommandLine("forgeyard-sidecar", "run", "-c", want.In(setup.ConfigFile))
 	if want.Dir == packagedDir {
 		start = "systemctl enable --now " + unitName
 	}
@@ -257,7 +257,7 @@ func (o initOptions) printFirstRun(out io.Writer, want setup.Options, tenants []
 	if want.Dir == packagedDir {
 		who = ", as " + cmp.Or(o.user, "root")
 	}
-	fmt.Fprintf(out, "\nTo fence a script%s:\n  %s\n", who, places.CommandLine(run...))
+	fmt.Fprintf(out, "\nTo fence a script%s:\n  %s\n", who, defaultpath.CommandLine(run...))
 	if o.start && o.user == "" {
 		fmt.Fprintln(out, "\nIf your jobs run as another user, repeat the command with --user NAME.")
 	}
@@ -282,7 +282,7 @@ func (o initOptions) toSetupOptions() (setup.Options, error) {
 	host, _, _ = strings.Cut(strings.ToLower(host), ".")
 	want := setup.Options{Dir: dir, DataDir: filepath.Join(dir, "sidecar"), Node: cmp.Or(o.node, host), Hosts: o.hosts}
 	if dir == packagedDir {
-		want.DataDir, want.Socket = packagedData, places.UnitSocket
+		want.DataDir, want.Socket = packagedData, defaultpath.UnitSocket
 	}
 	want.NodePort, want.OperatorPort, _ = strings.Cut(o.ports, ",")
 	if !isPort(want.NodePort) || !isPort(want.OperatorPort) {

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/places"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/internal/setup"
 )
 
@@ -121,7 +121,7 @@ func (o initOptions) reportJoin(ctx context.Context, out io.Writer, want setup.O
 	}
 	fmt.Fprintf(out, "Node %s has joined. Its sidecar runs, and starts with the machine.\n", want.Node)
 	if o.user != "" {
-		if err := checkSocketOwner(ctx, places.UnitSocket, o.user); err != nil {
+		if err := checkSocketOwner(ctx, defaultpath.UnitSocket, o.user); err != nil {
 			return err
 		}
 	}
@@ -138,7 +138,7 @@ func awaitConnection(ctx context.Context) error {
 			return nil
 		}
 		if err == nil {
-			err = errors.New(plaintext.Visible(cmp.Or(status.Detail, "the authority has not responded")))
+			err = errors.New(safetext.Visible(cmp.Or(status.Detail, "the authority has not responded")))
 		}
 		if clock.Wait(waiting, clock.System(), statusInterval) != nil {
 			return err
@@ -157,7 +157,7 @@ func fetchUnitStatus(ctx context.Context) (unitStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	var status unitStatus
-	text, err := fetchStatus(ctx, places.UnitSocket)
+	text, err := fetchStatus(ctx, defaultpath.UnitSocket)
 	if err == nil {
 		err = json.Unmarshal(text, &status)
 	}

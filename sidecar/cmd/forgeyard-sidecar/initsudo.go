@@ -9,7 +9,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sudolist"
 )
 

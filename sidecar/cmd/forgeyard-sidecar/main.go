@@ -7,9 +7,9 @@ import (
 	"os"
 	"slices"
 
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/plaintext"
-	"github.com/forgeyard/concurrency/shared/sdnotify"
+	"github.com/forgeyard/concurrency/shared/host/sdnotify"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/pid1"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
@@ -43,7 +43,7 @@ func exitWithError(err error) {
 	case errors.As(err, &code):
 		os.Exit(int(code))
 	case err != nil:
-		fmt.Fprintln(os.Stderr, "forgeyard-sidecar:", plaintext.Lines(err.Error()))
+		fmt.Fprintln(os.Stderr, "forgeyard-sidecar:", safetext.Lines(err.Error()))
 		os.Exit(cmdline.ExitCode(err))
 	}
 	os.Exit(0)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/archtest"
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/testkit/archtest"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // The manual shows parts of the file; each begins with its name.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/sdnotify"
+	"github.com/forgeyard/concurrency/shared/host/sdnotify"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 // reportSocket names a socket to which each child of the sidecar sends its NOTIFY_SOCKET.

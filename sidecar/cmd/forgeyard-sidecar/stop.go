@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/shared/sdnotify"
+	"github.com/forgeyard/concurrency/shared/host/sdnotify"
 	"github.com/forgeyard/concurrency/sidecar/internal/drain"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
@@ -15,7 +15,7 @@ func main() {
 	toolwrap.ExecIfWrapper(os.Args)
 	code, err := runProcess(os.Args[1:])
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "forgeyard:", plaintext.Visible(err.Error()))
+		fmt.Fprintln(os.Stderr, "forgeyard:", safetext.Visible(err.Error()))
 	}
 	os.Exit(code)
 }

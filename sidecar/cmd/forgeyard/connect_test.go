@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 )
 
 // TestThePortForSidecarsIsRecognised: it speaks TLS with the same certificate, but no gRPC.

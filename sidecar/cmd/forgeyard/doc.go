@@ -3,7 +3,7 @@
 //
 // A YAML file with address, ca and token_file names the authority: flag --config, or
 // FORGEYARD_CONFIG. A socket names the sidecar of this machine: flag --socket, or
-// FORGEYARD_SOCKET. Without them, package places knows where both are.
+// FORGEYARD_SOCKET. Without them, package defaultpath knows where both are.
 //
 // Guarantees: -o json and -o yaml print the response of the API field by field. An error is one
 // line on standard error that starts with "forgeyard:", with an exit code above zero. Tokens

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/show"
 )
 
 // inPod starts a stage as GitLab's Kubernetes executor does: with "&", from a shell that then exits. The stage

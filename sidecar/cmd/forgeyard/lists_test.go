@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 )
 
 // crowded is an authority with many leases, none of which matches a scope.
@@ -24,7 +24,7 @@ type crowded struct {
 }
 
 func (crowded) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
-	return &pb.GetStatusResponse{Abilities: ability.List()}, nil
+	return &pb.GetStatusResponse{Abilities: compat.List()}, nil
 }
 
 func (c crowded) ListLeases(_ context.Context, r *pb.ListLeasesRequest) (*pb.ListLeasesResponse, error) {
@@ -124,7 +124,7 @@ type loanBehindHistory struct {
 }
 
 func (loanBehindHistory) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
-	return &pb.GetStatusResponse{Abilities: ability.List()}, nil
+	return &pb.GetStatusResponse{Abilities: compat.List()}, nil
 }
 
 func (loanBehindHistory) ListLeases(_ context.Context, r *pb.ListLeasesRequest) (*pb.ListLeasesResponse, error) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/run"
 )
 
 // execIfWrapper does nothing, because only Linux has confined jobs.

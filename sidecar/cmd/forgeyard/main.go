@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/via"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/show"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/via"
 )
 
 func main() {

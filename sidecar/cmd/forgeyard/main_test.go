@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/forgeyard/concurrency/deploy/referencetest"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 )
 
 func TestGeneratedReference(t *testing.T) {

@@ -7,14 +7,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/forgeyard/concurrency/shared/buildinfo"
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/places"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/guards"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/operator"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/sites"
+	"github.com/forgeyard/concurrency/shared/host/buildinfo"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/guards"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/operator"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/sites"
+	"github.com/forgeyard/concurrency/sidecar/internal/convert"
 )
 
 // firstCommands begins the help, because the full list is long and in alphabetical order.
@@ -50,9 +50,9 @@ func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 	root.SilenceErrors = true
 	root.Version = buildinfo.Software("forgeyard")
 	f := root.PersistentFlags()
-	f.StringVarP(&a.Config, "config", "c", a.Env(places.ConfigVariable, ""),
-		"operator's file, as forgeyard-authority add-user writes it. Without the flag: FORGEYARD_CONFIG, then ~/"+places.UserConfig+", then "+places.SystemConfig+", then your dev authority, unless this machine has joined a team")
-	f.StringVar(&a.Socket, "socket", a.Env(cli.SocketVariable, places.UnitSocket),
+	f.StringVarP(&a.Config, "config", "c", a.Env(defaultpath.ConfigVariable, ""),
+		"operator's file, as forgeyard-authority add-user writes it. Without the flag: FORGEYARD_CONFIG, then ~/"+defaultpath.UserConfig+", then "+defaultpath.SystemConfig+", then your dev authority, unless this machine has joined a team")
+	f.StringVar(&a.Socket, "socket", a.Env(cli.SocketVariable, defaultpath.UnitSocket),
 		"socket of this machine's sidecar. Without the flag: FORGEYARD_SOCKET, then the systemd unit's socket, then your own sidecar")
 	f.StringVar(&a.Site, "site", "", "`name` of an entry under sites in the --config file; only that site is contacted")
 	f.StringVarP(&a.Output, "output", "o", cli.TableFormat, "output format: table, json or yaml")

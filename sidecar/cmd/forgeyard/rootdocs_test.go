@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/archtest"
-	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/shared/testkit/archtest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/shared/text/cmdline"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 )
 
 // ourCommands are those of this program in a text: a span of code, or a line of a

@@ -12,14 +12,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/storedrelease"
 )
 
 // awaitReleaseFiles returns when the sidecar has this many files of at least a size.
 func awaitReleaseFiles(t *testing.T, s *sidecartest.Sidecar, count int, minBytes int64) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		files, _ := os.ReadDir(string(keptrelease.In(filepath.Dir(s.Socket)))) // the first run makes the folder
+		files, _ := os.ReadDir(string(storedrelease.In(filepath.Dir(s.Socket)))) // the first run makes the folder
 		found := 0
 		for _, file := range files {
 			info, err := file.Info()

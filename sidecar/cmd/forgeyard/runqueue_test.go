@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/run"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )

@@ -12,9 +12,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/places"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -52,13 +52,13 @@ func TestAJobWaitsForASidecarThatIsStarting(t *testing.T) {
 
 func TestAJobFindsASidecarThatAppearsAtAnotherDefaultPath(t *testing.T) {
 	t.Parallel()
-	if places.Of(nil).Socket("") != "" {
+	if defaultpath.Of(nil).Socket("") != "" {
 		t.Skip("this machine has a sidecar of its own, which is found first")
 	}
 	for _, line := range commandsThatWait {
 		s := sidecartest.Start(t, slow())
 		home := filepath.Dir(s.Socket) // short enough for a socket
-		p := startWaitingForSidecar(t, []string{places.SocketVariable + "=", "XDG_RUNTIME_DIR=", "XDG_STATE_HOME=" + home}, line, "printenv", places.SocketVariable)
+		p := startWaitingForSidecar(t, []string{defaultpath.SocketVariable + "=", "XDG_RUNTIME_DIR=", "XDG_STATE_HOME=" + home}, line, "printenv", defaultpath.SocketVariable)
 		link := filepath.Join(home, "forgeyard", "sidecar.sock")
 		require.NoError(t, os.Mkdir(filepath.Dir(link), 0o700))
 		require.NoError(t, os.Symlink(s.Socket, link))

@@ -24,8 +24,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
-	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -69,7 +69,7 @@ func fillMessage(m protoreflect.Message, depth int) {
 		switch {
 		case f.IsMap() || f.Message() != nil && depth == maxDepth:
 		case f.Name() == "abilities":
-			for _, name := range ability.List() {
+			for _, name := range compat.List() {
 				m.Mutable(f).List().Append(protoreflect.ValueOfString(name))
 			}
 		case f.IsList() && f.Message() != nil:

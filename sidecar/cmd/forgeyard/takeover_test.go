@@ -7,14 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
 )
 
 // importsABlock is a standby that has copied a blocked scope.
 type importsABlock struct{ meets }
 
 func (importsABlock) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
-	return &pb.GetStatusResponse{Abilities: ability.List()}, nil
+	return &pb.GetStatusResponse{Abilities: compat.List()}, nil
 }
 
 func (importsABlock) TakeOver(context.Context, *pb.TakeOverRequest) (*pb.TakeOverResponse, error) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 func TestQuickCheck_LeavesTheVerdictToCheckUnderASecurityPolicy(t *testing.T) {

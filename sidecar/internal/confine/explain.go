@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // maxExplained is how many destinations of each kind the log names.
@@ -140,5 +140,5 @@ func (e *explainer) sayOnce(kind, destination, text string) {
 	if len(seen) > maxExplained {
 		text = fmt.Sprintf("more than %d %s; the others are not shown", maxExplained, kind)
 	}
-	e.say("%s", plaintext.Visible(text)) // the owner of a zone chooses its names
+	e.say("%s", safetext.Visible(text)) // the owner of a zone chooses its names
 }

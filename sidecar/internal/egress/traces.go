@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/tracing"
+	"github.com/forgeyard/concurrency/shared/telemetry/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )

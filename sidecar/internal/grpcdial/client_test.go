@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
-	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/shared/transport/lookup"
+	"github.com/forgeyard/concurrency/shared/transport/lookup/lookuptest"
 	"github.com/forgeyard/concurrency/sidecar/internal/grpcdial"
 )
 

@@ -13,7 +13,7 @@
 // carries the messages of connect.go, and the job's socket. For a unix:// provider it also carries the socket
 // to that. Package forward is the sidecar's side.
 //
-// Each run sends "POST /release-file" once, and gets the descriptor of a file of package keptrelease.
+// Each run sends "POST /release-file" once, and gets the descriptor of a file of package storedrelease.
 // A run with --confine also sends "POST /confinement", with a ConfinementReport.
 //
 // # Guarantees

@@ -22,7 +22,7 @@ type Request struct {
 	Namespace uint64         `json:"network_namespace"` // as Namespace returns it
 }
 
-// The words of the exchange for a file of package keptrelease.
+// The words of the exchange for a file of package storedrelease.
 const (
 	ReleaseFilePath     = "/release-file"
 	ReleaseFileProtocol = "forgeyard-release-file"

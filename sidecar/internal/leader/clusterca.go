@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/shared/textfile"
+	"github.com/forgeyard/concurrency/shared/text/textfile"
 )
 
 // clusterCAInterval is how soon the files of the controller follow the provider's ca_file.

@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -250,7 +250,7 @@ func (e *election) endIfLostLocked() {
 	}
 	if l.elected || l.resumed {
 		t.State = ownership.Lost
-		endedAt := moment.Format(e.clock.Now().UTC())
+		endedAt := timetext.Format(e.clock.Now().UTC())
 		detail := fmt.Sprintf("ownership of %s was lost by %q at %s: %s; nothing was sent", e.scope, l.identity, endedAt, why)
 		e.addFormerLocked(l, gate.Refusal{Code: gate.CodeLost, Term: t, Detail: detail})
 	}

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -81,7 +81,7 @@ func (s *Server) rejectConnect(w http.ResponseWriter, why *gate.Refusal) {
 func writeConnectRefusal(w http.ResponseWriter, why *gate.Refusal) {
 	w.Header().Set(proxy.HeaderRefusal, string(why.Code))
 	w.Header().Set("Connection", "close")
-	http.Error(w, plaintext.Visible(why.Detail), why.Code.Status())
+	http.Error(w, safetext.Visible(why.Detail), why.Code.Status())
 }
 
 // interceptedConn is a connection after its CONNECT request.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 

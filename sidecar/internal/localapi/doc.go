@@ -1,4 +1,4 @@
-// Package localapi serves controllers on this machine: gRPC, JSON and the calls of package line
+// Package localapi serves controllers on this machine: gRPC, JSON and the calls of package localrpc
 // on a unix socket.
 //
 // The kernel identifies the caller (SO_PEERCRED); no field of a request does. A hold is

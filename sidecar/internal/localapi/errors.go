@@ -12,10 +12,10 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/declared"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
@@ -48,13 +48,13 @@ func (e *refusedError) Error() string {
 	}
 	if h := ev.GetHolder(); h != nil && busy {
 		text = fmt.Sprintf("%s is held by %s:%s on node %s with epoch %d since %s",
-			ev.GetScope(), h.GetHolder().GetKind(), h.GetHolder().GetId(), h.GetNode(), h.GetEpoch(), moment.Format(h.GetSince().AsTime()))
+			ev.GetScope(), h.GetHolder().GetKind(), h.GetHolder().GetId(), h.GetNode(), h.GetEpoch(), timetext.Format(h.GetSince().AsTime()))
 		text += "; " + lease.DescribeLiveness(lease.State(h.GetState()), h.GetAlive())
 		if h.GetShared() {
 			text += "; its lease is shared, so it may be one of several holders"
 		}
 		if h.GetUntil() != nil {
-			text += "; its lease is due to end at " + moment.Format(h.GetUntil().AsTime())
+			text += "; its lease is due to end at " + timetext.Format(h.GetUntil().AsTime())
 		}
 		text += ". Wait for it (wait), or see `forgeyard explain " + ev.GetScope() + "`"
 	}
@@ -81,12 +81,12 @@ func toStatus(err error) error {
 		event := &pb.HoldEvent{Reason: string(malformed.Reason), Detail: malformed.Detail}
 		return statusWithEvent(codes.FailedPrecondition, malformed.Detail, event)
 	}
-	return status.Error(grpcCode(err), plaintext.Visible(err.Error()))
+	return status.Error(grpcCode(err), safetext.Visible(err.Error()))
 }
 
 // statusWithEvent returns an error that carries event as a detail for programs.
 func statusWithEvent(code codes.Code, text string, event *pb.HoldEvent) error {
-	text = plaintext.Visible(text)
+	text = safetext.Visible(text)
 	st, err := status.New(code, text).WithDetails(protoadapt.MessageV1Of(event))
 	if err != nil {
 		return status.Error(code, text)

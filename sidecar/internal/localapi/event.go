@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -156,7 +156,7 @@ func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 		Detail:    s.Detail,
 		Software:  v.s.cfg.Software,
 		Proxy:     v.s.cfg.Proxy(),
-		Abilities: ability.List(),
+		Abilities: compat.List(),
 		Providers: v.s.cfg.Providers(),
 		Site:      v.s.cfg.Site(),
 		Warning:   v.s.cfg.Warning(),

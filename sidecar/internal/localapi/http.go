@@ -19,8 +19,8 @@ import (
 
 	apidocs "github.com/forgeyard/concurrency/proto"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/door"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
+	"github.com/forgeyard/concurrency/shared/transport/apiserver"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -63,7 +63,7 @@ func newNDJSONWriter[M proto.Message](w http.ResponseWriter) func(M) error {
 		if err != nil {
 			return err
 		}
-		if _, err := w.Write(append(plaintext.JSON(text), '\n')); err != nil {
+		if _, err := w.Write(append(safetext.JSON(text), '\n')); err != nil {
 			return err
 		}
 		return http.NewResponseController(w).Flush()
@@ -85,7 +85,7 @@ func (v *service) handleHoldJSON(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var req pb.HoldRequest
-	if err := door.Unmarshal(text, &req); err != nil {
+	if err := apiserver.Unmarshal(text, &req); err != nil {
 		writeErrorIfUnstarted(w, &inputError{"body", "", err.Error()})
 		return
 	}
@@ -113,9 +113,9 @@ func withQueryCheck(next http.Handler) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	byPath := map[string]door.Parameters{"/openapi.json": nil}
+	byPath := map[string]apiserver.Parameters{"/openapi.json": nil}
 	for _, route := range routes {
-		byPath[route.Path] = door.ListParameters(route.Method, route.Call.Input(), nil)
+		byPath[route.Path] = apiserver.ListParameters(route.Method, route.Call.Input(), nil)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		allowed, isKnown := byPath[r.URL.Path]
@@ -129,8 +129,8 @@ func withQueryCheck(next http.Handler) (http.Handler, error) {
 
 func withBodyLimit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if door.TooLarge(r) {
-			writeStatus(w, http.StatusRequestEntityTooLarge, status.New(codes.InvalidArgument, door.TooLargeText(maxBody)))
+		if apiserver.TooLarge(r) {
+			writeStatus(w, http.StatusRequestEntityTooLarge, status.New(codes.InvalidArgument, apiserver.TooLargeText(maxBody)))
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -144,7 +144,7 @@ func writeStatus(w http.ResponseWriter, code int, st *status.Status) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_, _ = w.Write(append(plaintext.JSON(text), '\n')) // a caller that is gone reads nothing
+	_, _ = w.Write(append(safetext.JSON(text), '\n')) // a caller that is gone reads nothing
 }
 
 func handleOpenAPI(w http.ResponseWriter, _ *http.Request) {

@@ -12,11 +12,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
-	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/storedrelease"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -35,7 +35,7 @@ type CancelJournal interface {
 
 // KeptReleases takes the releases of runs whose sidecar was away when their command ended.
 type KeptReleases struct {
-	Folder   keptrelease.Folder
+	Folder   storedrelease.Folder
 	Effects  CancelJournal
 	Failures *undelivered.Store
 	Gate     *gate.Gate
@@ -69,7 +69,7 @@ func (k *KeptReleases) restoreRelease(key ownership.Key, h node.HoldRecord, hold
 	if err := proto.Unmarshal(encoded, release); err != nil {
 		return nil, err
 	}
-	if err := ability.Receive(ability.Sidecar, release); err != nil {
+	if err := compat.Receive(compat.Sidecar, release); err != nil {
 		return nil, err
 	}
 	ending, err := parseEnding(release)

@@ -14,7 +14,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
-	"github.com/forgeyard/concurrency/sidecar/internal/storage/keptrelease"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/storedrelease"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -37,14 +37,14 @@ func (j *retractingJournal) Flush(context.Context) error { return j.flushErr }
 // keepCancel returns the next sidecar of a run that was cancelled a while ago.
 func keepCancel(t *testing.T, key ownership.Key, ago time.Duration, journal *retractingJournal) *localapi.KeptReleases {
 	clock := clocktest.New(time.Unix(1e9, 0))
-	folder := keptrelease.In(t.TempDir())
+	folder := storedrelease.In(t.TempDir())
 	file, err := folder.Open(key)
 	require.NoError(t, err)
 	defer file.Close()
 	cancels := []*timestamppb.Timestamp{timestamppb.New(clock.Now().Add(-ago))}
 	release, err := proto.Marshal(&pb.LocalReleaseRequest{CancelledAt: cancels})
 	require.NoError(t, err)
-	require.NoError(t, keptrelease.Write(file, key.Secret(), release))
+	require.NoError(t, storedrelease.Write(file, key.Secret(), release))
 	return &localapi.KeptReleases{Folder: folder, Effects: journal, Failures: undelivered.InMemory(), Clock: clock, Log: zaptest.NewLogger(t)}
 }
 

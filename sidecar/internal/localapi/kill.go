@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -174,7 +174,7 @@ func killOrphans(orphans []observe.Process) {
 func toSurvivors(processes []observe.Process) (out []node.Survivor) {
 	slices.SortFunc(processes, func(a, b observe.Process) int { return cmp.Compare(a.PID, b.PID) })
 	for _, p := range slices.Compact(processes) {
-		out = append(out, node.Survivor{PID: p.PID, StartTime: p.StartTime, Name: plaintext.Visible(p.Name())})
+		out = append(out, node.Survivor{PID: p.PID, StartTime: p.StartTime, Name: safetext.Visible(p.Name())})
 	}
 	return out
 }

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -78,7 +78,7 @@ const maxUserName = 64
 func (p Peer) formatUser() string {
 	uid := strconv.FormatUint(uint64(p.UID), 10)
 	found, err := user.LookupId(uid)
-	if err != nil || len(found.Username) > maxUserName || plaintext.Visible(found.Username) != found.Username {
+	if err != nil || len(found.Username) > maxUserName || safetext.Visible(found.Username) != found.Username {
 		return uid
 	}
 	return found.Username + " (uid " + uid + ")"

@@ -13,7 +13,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/device"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // queryTimeout includes the wait for a connection to the authority.
@@ -89,9 +89,9 @@ func (v *service) CheckOwner(ctx context.Context, r *pb.CheckOwnerRequest) (*pb.
 	}
 	switch s := v.s.cfg.Keeper.Status(); {
 	case v.s.cfg.Uplink() == "":
-		return nil, status.Error(codes.Unavailable, plaintext.Visible("no connection to its authority: "+cmp.Or(s.Detail, "the sidecar is connecting")))
+		return nil, status.Error(codes.Unavailable, safetext.Visible("no connection to its authority: "+cmp.Or(s.Detail, "the sidecar is connecting")))
 	case s.State != "confirmed":
-		return nil, status.Error(codes.Unavailable, plaintext.Visible(cmp.Or(s.Detail, "its authority does not confirm the session")))
+		return nil, status.Error(codes.Unavailable, safetext.Visible(cmp.Or(s.Detail, "its authority does not confirm the session")))
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()

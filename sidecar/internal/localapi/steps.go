@@ -6,7 +6,7 @@ import (
 	"regexp"
 
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
@@ -18,7 +18,7 @@ type unknownAttemptError struct{ left effect.Effect }
 func (e *unknownAttemptError) Error() string {
 	return fmt.Sprintf("%s: an earlier step of this job had the same command line, and its outcome is unknown (effect %s of %s): %s. "+
 		"A second attempt could overlap or repeat that work, so the command was not started. Check what was applied, and then run the whole job again",
-		e.left.Scope, e.left.ID, moment.Format(e.left.StartedAt), e.left.DescribeUnknown())
+		e.left.Scope, e.left.ID, timetext.Format(e.left.StartedAt), e.left.DescribeUnknown())
 }
 
 // checkStep refuses a step beside its own unknown attempt.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/shared/idempotency"
-	"github.com/forgeyard/concurrency/shared/tracing"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/telemetry/tracing"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )

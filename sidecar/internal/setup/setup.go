@@ -15,8 +15,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
-	"github.com/forgeyard/concurrency/shared/textfile"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
+	"github.com/forgeyard/concurrency/shared/text/textfile"
 )
 
 // Names of the files in Options.Dir.

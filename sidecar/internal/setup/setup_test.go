@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 	"github.com/forgeyard/concurrency/sidecar/internal/setup"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )

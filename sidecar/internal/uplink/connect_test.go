@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
+	"github.com/forgeyard/concurrency/shared/transport/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -175,7 +175,7 @@ func TestARegistrationNamesWhatItResumes(t *testing.T) {
 		Seq: first.GetSeq(),
 		Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
 			Code:      string(lease.Resumed),
-			Abilities: ability.List(),
+			Abilities: compat.List(),
 			Session:   "s0",
 		}},
 	})

@@ -22,10 +22,10 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
+	"github.com/forgeyard/concurrency/shared/transport/lookup"
 	"github.com/forgeyard/concurrency/sidecar/internal/grpcdial"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )

@@ -8,11 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
+	"github.com/forgeyard/concurrency/shared/transport/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -107,7 +107,7 @@ func TestFC51_ARaisedGenerationIsNoticed(t *testing.T) {
 		Seq: second.frame().GetSeq(),
 		Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
 			Code:      string(lease.Registered),
-			Abilities: ability.List(),
+			Abilities: compat.List(),
 			Session:   "s2",
 			Protocol:  1,
 			Version:   &pb.SetVersion{Generation: 9},

@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
-	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
+	"github.com/forgeyard/concurrency/shared/transport/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 )
 
@@ -77,7 +77,7 @@ func TestTheAuthorityCanAskForARenewal(t *testing.T) {
 		Seq: s.frame().GetSeq(),
 		Body: &pb.DownFrame_Registered{Registered: &pb.Registered{
 			Code:             string(lease.Registered),
-			Abilities:        ability.List(),
+			Abilities:        compat.List(),
 			Session:          "s1",
 			Protocol:         1,
 			RenewCertificate: true,

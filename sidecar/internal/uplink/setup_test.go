@@ -17,14 +17,14 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
-	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/tunnel"
-	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
-	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
+	"github.com/forgeyard/concurrency/shared/transport/lookup"
+	"github.com/forgeyard/concurrency/shared/transport/tunnel"
+	"github.com/forgeyard/concurrency/shared/transport/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -162,7 +162,7 @@ func (r *replica) register(t testing.TB, session string, abilities ...string) *s
 			Session:     session,
 			Protocol:    1,
 			AuthorityId: "authority-1",
-			Abilities:   append(ability.List(), abilities...),
+			Abilities:   append(compat.List(), abilities...),
 		}},
 	})
 	return s

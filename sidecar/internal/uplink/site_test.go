@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
+	"github.com/forgeyard/concurrency/shared/transport/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 )
 
@@ -47,7 +47,7 @@ func TestAnotherSiteIsLeftForTheNextAddress(t *testing.T) {
 	s.end(status.Error(codes.FailedPrecondition, "no common version"))
 	require.Equal(t, "no common version", receive(t, f.registrar.failures))
 
-	east.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Abilities: ability.List(), Session: "of-east", Site: "east"})
+	east.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Abilities: compat.List(), Session: "of-east", Site: "east"})
 	require.Equal(t, "of-east", receive(t, f.registrar.registered).Session)
 }
 
@@ -56,7 +56,7 @@ func TestWithoutASiteAnyAuthorityIsUsedAndNamed(t *testing.T) {
 	pki := tunneltest.NewPKI(t)
 	r := serveReplica(t, pki)
 	f := run(t, pki, newRegistrar(), r.addr)
-	f.connected(r.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Abilities: ability.List(), Session: "s1", Site: "west"}))
+	f.connected(r.answerRegistration(t, &pb.Registered{Code: string(lease.Registered), Abilities: compat.List(), Session: "s1", Site: "west"}))
 	require.Equal(t, "west", f.Site())
 }
 

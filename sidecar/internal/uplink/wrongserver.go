@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/forgeyard/concurrency/shared/tunnel"
+	"github.com/forgeyard/concurrency/shared/transport/tunnel"
 )
 
 // The ALPN names of HTTP.

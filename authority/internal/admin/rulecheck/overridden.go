@@ -3,8 +3,8 @@ package rulecheck
 import (
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 )
 
 // rule is an entry of a list in which the last match wins.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
-	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 )
 
 // FindInPolicy adds what has no effect in a policy to p. maxTTL is timing.max_ttl.

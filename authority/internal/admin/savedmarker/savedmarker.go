@@ -9,9 +9,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // RestrictionsSuffix makes the name of the file of restrictions from that of the restore marker.
@@ -113,7 +113,7 @@ type fileTimes struct{ created, modified time.Time }
 // describeDoubt says why the marker may be older than the lost store, or returns "". written is the time in it.
 // tar and `cp -p` give a copy the former time of modification, and a plain `cp` gives it new times.
 func (t fileTimes) describeDoubt(written, now time.Time) string {
-	at := moment.Format(written.UTC())
+	at := timetext.Format(written.UTC())
 	switch {
 	case written.IsZero():
 		return "does not say when it was written"

@@ -16,7 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // The usual names of the restore marker file.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
 )
 
 // SiteKeyFile is the name of the key of a site.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/patternindex"
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/authority/internal/patternindex"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // NodeGrant gives the role Acquire to the nodes whose name matches.

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // InUse holds the certificates that a running replica uses. The files may have newer ones, so the listeners,
@@ -112,9 +112,9 @@ func checkReplacement(present, next *Server, now time.Time) error {
 	leaf := next.Pair.Leaf
 	switch {
 	case now.After(leaf.NotAfter):
-		return fmt.Errorf("%s expired on %s. Renew it, and reload again", next.file, moment.Format(leaf.NotAfter.UTC()))
+		return fmt.Errorf("%s expired on %s. Renew it, and reload again", next.file, timetext.Format(leaf.NotAfter.UTC()))
 	case now.Before(leaf.NotBefore):
-		return fmt.Errorf("%s is not valid before %s. Reload again then", next.file, moment.Format(leaf.NotBefore.UTC()))
+		return fmt.Errorf("%s is not valid before %s. Reload again then", next.file, timetext.Format(leaf.NotBefore.UTC()))
 	}
 	losesRoot := present.Root != nil && next.Root == nil
 	leavesNodeCA := present.isOfNodeCA && !next.isOfNodeCA

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // IsServerTrustedBy reports whether a server with this certificate is trusted by nodes

@@ -13,9 +13,9 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/jwtclaims"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 const (
@@ -71,7 +71,7 @@ func (t identityToken) isSignedBy(keys []jose.JSONWebKey) bool {
 
 // timeProblem returns why the token is not valid at now, or "".
 func (t identityToken) timeProblem(now time.Time) string {
-	format := func(at time.Time) string { return moment.Format(at.UTC()) }
+	format := func(at time.Time) string { return timetext.Format(at.UTC()) }
 	switch c := t.standard; {
 	case c.Expiry == nil:
 		return "it has no expiry (claim exp); use a token that expires, in Kubernetes a projected one"

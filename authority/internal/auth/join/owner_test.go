@@ -9,7 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/join"
 	"github.com/forgeyard/concurrency/authority/internal/auth/join/jointest"
-	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 )
 
 const (

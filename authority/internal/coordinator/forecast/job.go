@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 )
 
 // Outcome says how the wait of a job ends.

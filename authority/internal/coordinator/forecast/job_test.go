@@ -9,7 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 )
 
 var began = time.Unix(1e9, 0)

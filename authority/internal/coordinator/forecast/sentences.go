@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // maxDescribed is how many obstacles of one kind get a sentence.
@@ -26,7 +26,7 @@ func (s Sentence) String() string {
 	if s.At.IsZero() {
 		return s.Before + s.After
 	}
-	return s.Before + moment.Format(s.At.UTC()) + s.After
+	return s.Before + timetext.Format(s.At.UTC()) + s.After
 }
 
 // Strings returns each sentence as text.

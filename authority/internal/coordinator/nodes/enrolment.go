@@ -14,11 +14,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/join"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // ErrNameTaken says that a token cannot enrol a node of that name.
@@ -77,7 +77,7 @@ func (c *Coordinator) verifyIdentityToken(ctx context.Context, token, node strin
 		node:   identity.Node{Name: node, Tenants: id.Tenants, RenewsByToken: true},
 		life:   id.CertificateLife,
 		before: before,
-		actor:  fmt.Sprintf("identity:%.200s", plaintext.Visible(id.Subject)),
+		actor:  fmt.Sprintf("identity:%.200s", safetext.Visible(id.Subject)),
 		detail: fmt.Sprintf(" by %s, issuer %.300q, subject %.500q", id.Rule, id.Issuer, id.Subject),
 		fields: []zap.Field{zap.String("rule", id.Rule), zap.String("issuer", id.Issuer), zap.String("subject", id.Subject)},
 	}, err
@@ -157,7 +157,7 @@ func (c *Coordinator) checkNodeMayEnrol(ctx context.Context, name string, tenant
 func (c *Coordinator) recordEnrolment(ctx context.Context, a admission) error {
 	detail := "for " + strings.Join(a.node.Tenants, ", ") + a.detail
 	if end := a.before.Certificate.ExpiresAt; end.After(c.cfg.Clock.Now()) {
-		detail += "; it has a certificate until " + moment.Format(end.UTC())
+		detail += "; it has a certificate until " + timetext.Format(end.UTC())
 	}
 	err := c.cfg.Store.Record(ctx, lease.Audit{Actor: a.actor, Action: auditaction.NodeEnrolled, Node: a.node.Name, Reason: detail})
 	if err != nil {
@@ -184,7 +184,7 @@ func (c *Coordinator) Expired(caller Caller) error {
 	if end.IsZero() || c.cfg.Clock.Now().Before(end) {
 		return nil
 	}
-	return fmt.Errorf("%w: the certificate of node %s expired on %s; enrol the node again", ErrCertificateExpired, caller.Node, moment.Format(end.UTC()))
+	return fmt.Errorf("%w: the certificate of node %s expired on %s; enrol the node again", ErrCertificateExpired, caller.Node, timetext.Format(end.UTC()))
 }
 
 // Outdated reports whether the node's certificate was signed by another key

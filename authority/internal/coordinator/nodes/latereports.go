@@ -10,7 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 // auditLateReports writes a line for each unknown outcome that a lost runner reports after its scope has reopened.

@@ -11,9 +11,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 const (
@@ -106,6 +106,6 @@ func (r RejectedWrites) toAuditLine(l lease.Lease) lease.Audit {
 		Node:   l.Node,
 		Epoch:  l.Epoch,
 		Reason: fmt.Sprintf("%s was not sent: the lease of %s ended at %s (%s)",
-			plaintext.Visible(r.First), l.Holder, moment.Format(l.EndedAt.UTC()), l.EndReason),
+			safetext.Visible(r.First), l.Holder, timetext.Format(l.EndedAt.UTC()), l.EndReason),
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // buildAdvice returns sentences for the operator: the state of the scope, and what the reader can do.
@@ -207,7 +207,7 @@ func mayBlockWarning(x Explanation) string {
 		return ""
 	}
 	if x.Policy.TimesInterruptions() {
-		return fmt.Sprintf(" If the job may have started remote work, the scope first waits for %s (reopen_after).", moment.Short(x.Policy.ReopenAfter))
+		return fmt.Sprintf(" If the job may have started remote work, the scope first waits for %s (reopen_after).", timetext.Short(x.Policy.ReopenAfter))
 	}
 	causes := "a command is killed or an outcome stays unknown"
 	if x.Policy.BlocksInterruptedJobs() {
@@ -280,7 +280,7 @@ func forceReleaseCommandLine(h *lease.Summary) string {
 	return fmt.Sprintf("forgeyard force-release %s --epoch %s --reason \"<why>\"", h.Scope, h.Epoch)
 }
 
-func formatTime(t time.Time) string { return moment.Format(t.UTC()) }
+func formatTime(t time.Time) string { return timetext.Format(t.UTC()) }
 
 // explainBlock adds what the advice for a blocked or quarantined scope needs.
 func (c *Coordinator) explainBlock(ctx context.Context, p access.Person, view store.ScopeView, x *Explanation) error {

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // showKeptDevices shows a free device as kept, if a request that needs more than it is served first.

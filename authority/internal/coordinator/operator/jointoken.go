@@ -17,9 +17,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // Bounds of join tokens. One token can serve all pods of a cluster for a year.
@@ -68,7 +68,7 @@ func (c *Coordinator) CreateJoinTokenForNodes(ctx context.Context, p access.Pers
 	if uses == 1 {
 		usesText = "1 use"
 	}
-	detail := fmt.Sprintf("token %s for %s, %s, valid for %s", t.Fingerprint(), strings.Join(tenants, ", "), usesText, moment.InDays(valid))
+	detail := fmt.Sprintf("token %s for %s, %s, valid for %s", t.Fingerprint(), strings.Join(tenants, ", "), usesText, timetext.InDays(valid))
 	if len(nodes) > 0 {
 		detail += ", for the nodes " + strings.Join(nodes, ", ")
 	}
@@ -159,7 +159,7 @@ func checkJoinTokenRequest(p access.Person, tenants []string, uses int, valid ti
 		return &input.Error{Field: "uses", Value: fmt.Sprint(uses), Problem: fmt.Sprintf("must be 1 to %d", maxTokenUses)}
 	}
 	if valid < 0 || valid > maxTokenValid {
-		return &input.Error{Field: "valid_for", Value: moment.Short(valid), Problem: "must be above 0 and at most " + moment.Short(maxTokenValid)}
+		return &input.Error{Field: "valid_for", Value: timetext.Short(valid), Problem: "must be above 0 and at most " + timetext.Short(maxTokenValid)}
 	}
 	return nil
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/typed"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/text/usertext"
 )
 
 // Readable selects the scopes that a user reads, for the filters of the store.
@@ -55,7 +55,7 @@ func checkOptionalTenant(tenant string) error {
 
 // parseHolderFilter reads a holder as any message prints it, or a kind alone.
 func parseHolderFilter(text string) (lease.Holder, error) {
-	kind, id, _ := strings.Cut(typed.Holder(text), ":")
+	kind, id, _ := strings.Cut(usertext.Holder(text), ":")
 	h, kinds := lease.Holder{Kind: lease.HolderKind(kind), ID: id}, append(lease.HolderKinds(), lease.HolderPerson, lease.HolderPipeline, lease.HolderDelegation)
 	if text != "" && !slices.Contains(kinds, h.Kind) {
 		return h, &input.Error{Field: "holder", Value: input.Clip(text), Problem: "must read kind:id, for example deployment:web-42, or be a kind alone; use the search for a part of an id"}

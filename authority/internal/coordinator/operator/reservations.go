@@ -19,9 +19,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // Promise is a reservation request: to reserve units of a scope, or to close scopes to new leases.
@@ -128,7 +128,7 @@ func (r Promise) toReservation(p access.Person) (reservation.Reservation, error)
 		return out, &input.Error{Field: "units", Value: fmt.Sprint(out.Units), Problem: "must be absent: a " + string(out.Kind) + " closes the whole scope"}
 	}
 	if r.For < 0 || r.For > 0 && !r.ExpiresAt.IsZero() {
-		return out, &input.Error{Field: "last", Value: moment.Short(r.For), Problem: "must be above 0; give either a length or an end"}
+		return out, &input.Error{Field: "last", Value: timetext.Short(r.For), Problem: "must be above 0; give either a length or an end"}
 	}
 	if out.Kind != reservation.Drain && r.For == 0 && r.ExpiresAt.IsZero() {
 		return out, &input.Error{Field: "expires_at", Problem: "must be given, or else a length"}
@@ -210,7 +210,7 @@ type Extension struct {
 // ExtendReservation keeps a reservation for longer, if there is room.
 func (c *Coordinator) ExtendReservation(ctx context.Context, p access.Person, r Extension) (lease.Answer, bool, error) {
 	if (r.By > 0) != r.ExpiresAt.IsZero() || r.By < 0 {
-		return lease.Answer{}, false, &input.Error{Field: "extend", Value: moment.Short(r.By), Problem: "must be above 0; give either a length or an end"}
+		return lease.Answer{}, false, &input.Error{Field: "extend", Value: timetext.Short(r.By), Problem: "must be above 0; give either a length or an end"}
 	}
 	found, on, err := c.findReservationToChange(ctx, p, r.ID)
 	if err != nil {

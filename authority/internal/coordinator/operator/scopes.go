@@ -16,10 +16,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // MaxHistoryRows is how many leases and how many requests from before a time ScopeAt reads.
@@ -55,7 +55,7 @@ func (c *Coordinator) ScopeAt(ctx context.Context, p access.Person, text string,
 			Field: "at",
 			Value: formatTime(at),
 			Problem: fmt.Sprintf("must be between %s and now, because retention.ended is %s",
-				formatTime(now.Add(-c.cfg.Retention.Ended)), moment.Short(c.cfg.Retention.Ended)),
+				formatTime(now.Add(-c.cfg.Retention.Ended)), timetext.Short(c.cfg.Retention.Ended)),
 		}
 	}
 	out := PastScope{Scope: view.Record.Scope, At: at}

@@ -2,8 +2,8 @@ package operator
 
 import (
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // IsStandby reports whether w is a controller that waits to take over from the controllers that have the leases

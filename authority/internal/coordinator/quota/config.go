@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
-	"github.com/forgeyard/concurrency/authority/internal/generic/patternindex"
+	"github.com/forgeyard/concurrency/authority/internal/patternindex"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 

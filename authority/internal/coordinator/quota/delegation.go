@@ -2,7 +2,7 @@ package quota
 
 import (
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 )
 
 // AllowsDelegation reports whether a lease of a node may become a delegation. No rate would count its uses.

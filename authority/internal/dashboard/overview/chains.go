@@ -1,6 +1,6 @@
 package overview
 
-import "github.com/forgeyard/concurrency/shared/waitqueue"
+import "github.com/forgeyard/concurrency/shared/rules/waitqueue"
 
 // Chain is a request that waits in several queues, with those queued behind it at free scopes.
 type Chain struct {

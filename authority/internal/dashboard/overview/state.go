@@ -3,7 +3,7 @@ package overview
 import (
 	"cmp"
 
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
 
 // State is the one word that a list says about a lease, a scope or a node.

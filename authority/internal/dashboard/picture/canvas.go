@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // charWidth is the width of one character of a label, in percent of a picture that is 760 px wide.
@@ -38,7 +38,7 @@ func (c *Canvas) Box(class string, from, to float64, y, height int) *Canvas {
 
 // Bar draws a rectangle on the middle line, with its label if that fits.
 func (c *Canvas) Bar(class string, from, to float64, label string) *Canvas {
-	label = plaintext.Visible(label)
+	label = safetext.Visible(label)
 	if label == "" || float64(utf8.RuneCountInString(label)+2)*charWidth > to-from {
 		return c.Box(class, from, to, -11, 22)
 	}
@@ -55,7 +55,7 @@ func (c *Canvas) Post(x float64) *Canvas {
 
 // Text writes a label. anchor is start, middle or end.
 func (c *Canvas) Text(x float64, y int, anchor, label string) *Canvas {
-	fmt.Fprintf(&c.front, `<text x="%.2f%%" y="%d" text-anchor="%s">%s</text>`, x, y, anchor, template.HTMLEscapeString(plaintext.Visible(label)))
+	fmt.Fprintf(&c.front, `<text x="%.2f%%" y="%d" text-anchor="%s">%s</text>`, x, y, anchor, template.HTMLEscapeString(safetext.Visible(label)))
 	return c
 }
 

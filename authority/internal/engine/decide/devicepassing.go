@@ -3,7 +3,7 @@ package decide
 import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 )
 
 // inventory.Line decides who may pass a waiter for several devices. This file stores what it needs for that.

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // WithKeep makes the action of Release or Cleaned keep its scope for the next job of the pipeline.
@@ -130,7 +130,7 @@ func (s *txState) parkIfKept(w waitqueue.Waiter) waitqueue.Waiter {
 	for _, a := range w.Asks {
 		if k, isKept := s.findParkingKeep(w, a.Scope); isKept {
 			detail := fmt.Sprintf("%s is kept for %s until %s, and other jobs may go first meanwhile",
-				a.Scope, k.Lineage, moment.Format(k.MaxUntil.UTC()))
+				a.Scope, k.Lineage, timetext.Format(k.MaxUntil.UTC()))
 			return w.ParkClosed(a.Scope, lease.ScopeKept, detail)
 		}
 	}

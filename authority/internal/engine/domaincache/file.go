@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
-	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
 // File is a RestoreMarker on disk. A file of another authority counts as empty.

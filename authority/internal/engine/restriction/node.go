@@ -7,7 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // Node is the last decision of an operator about a node. The fields are those of store.Node.
@@ -102,7 +102,7 @@ func mergeIntoRow(n Node, row store.Node) NodeUpdate {
 	if isUnchanged {
 		return u
 	}
-	changedAt := moment.Format(after.ChangedAt.UTC())
+	changedAt := timetext.Format(after.ChangedAt.UTC())
 	reason := fmt.Sprintf("the node was %s by %s on %s: %s", after.State, after.ChangedBy, changedAt, after.Reason)
 	u.Audit = &lease.Audit{Actor: lease.Authority, Action: chooseAction(after.State != store.NodeAdmitted), Node: n.Name, Reason: reason}
 	return u

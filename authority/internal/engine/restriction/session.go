@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 // Session is a new session that a replica has written, at a registration or a grant. A failover can lose it with

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 // referenceLifetime is how long a Reference holds against clocks that have left it. A step can also

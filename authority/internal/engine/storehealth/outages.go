@@ -6,7 +6,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
 
 // minNodesForOutage is the smallest fleet in which a majority says something about the authority.

@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/healthwriter"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
 
 // bench is a Writer whose store waits for the test to answer each call.

@@ -9,9 +9,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // maxNamedHosts bounds the hosts in the reason of a wait.
@@ -120,7 +120,7 @@ func (a *Availability) describeNextEnd(rules Rules, w waitqueue.Waiter, wanted d
 	if first.Device == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s is held by %s, whose lease is due to end at %s", first.Device.Scope, first.Holder, moment.Format(first.EndsAt.UTC()))
+	return fmt.Sprintf("%s is held by %s, whose lease is due to end at %s", first.Device.Scope, first.Holder, timetext.Format(first.EndsAt.UTC()))
 }
 
 // describeOtherHosts names the nodes of the free devices that the node of w cannot reach, or returns "".

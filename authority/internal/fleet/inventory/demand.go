@@ -4,8 +4,8 @@ import (
 	"iter"
 
 	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // Demand stands for the devices that one selector of a request could get. They are its candidates.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/device"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 )
 
 // Choice has a device for each selector of a request, or nil where there is none.

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // Outages has the reason of each device that is out of service. A holder and a routine reset are no outage.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // This file decides whether a process that holds a device may take one that is set aside (DESIGN 3, Devices).

@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/typed"
+	"github.com/forgeyard/concurrency/shared/text/usertext"
 )
 
 // ParseSelector reads a selector for the devices of a pool. Only they show whether name==value is
@@ -93,7 +93,7 @@ func differsByOneLetter(short, long string) bool {
 		return false
 	}
 	added := long[countCommonPrefix(short, long)]
-	return unicode.IsLetter(rune(added)) && typed.EditDistance(short, long) == 1
+	return unicode.IsLetter(rune(added)) && usertext.EditDistance(short, long) == 1
 }
 
 func countCommonPrefix(a, b string) int {

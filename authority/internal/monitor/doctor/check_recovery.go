@@ -7,8 +7,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // dataLossShown is how long the doctor names what a data loss may have lost.
@@ -20,7 +20,7 @@ func checkDataLoss(f *facts) verdict {
 	if loss := f.rules.DataLoss; loss != nil && f.Now.Sub(loss.At).Abs() < dataLossShown {
 		const lost = "The database lost data at %s. Possibly lost: revocations, uses of join tokens, freezes, drains, blocks, quarantines and ordinals that only a replica knew " +
 			"which has not come back with its files. Reservations and new join tokens from after the copy are lost."
-		v.addFinding(Warning, lost, moment.Format(loss.At.UTC())).
+		v.addFinding(Warning, lost, timetext.Format(loss.At.UTC())).
 			setAdvice("Compare what the replicas have restored with what operators decided, and repeat what is missing.", cliPrefix+"audit --action "+auditaction.RestrictionRestored)
 	}
 	if err := f.restrictions.MarkerErr; err != nil {

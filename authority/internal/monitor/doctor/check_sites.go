@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
-	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
 // maxSiteSilence is how long another site may be silent, or leave a domain unfetched. It is asked every

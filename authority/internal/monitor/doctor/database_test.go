@@ -14,10 +14,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
-	"github.com/forgeyard/concurrency/shared/atomicfile/disktest"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile/disktest"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // runChecksUntil runs the checks until one has a severity, and calls meanwhile between the runs. Postgres

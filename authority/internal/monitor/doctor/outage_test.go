@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 // stalledEngine reports that the store has committed nothing for a time.

@@ -10,7 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/storehealth"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
 
 // errStoreFails is the reason of the reads that were given up, so that the report on the store does not wait for them.

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
+	"github.com/forgeyard/concurrency/shared/transport/lookup"
 )
 
 // requestTimeout is within the 15 to 30 s that Standard Webhooks recommends.

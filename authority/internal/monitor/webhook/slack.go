@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 const (
@@ -118,7 +118,7 @@ func (m *message) describeWaiters() string {
 // sanitizeForChat returns one short line without a character that ends code or begins a mention or
 // a link. It uses similar characters, because Slack decodes &lt; in code and Markdown does not.
 func sanitizeForChat(text string) string {
-	runes := []rune(plaintext.Visible(text))
+	runes := []rune(safetext.Visible(text))
 	if len(runes) > maxValueRunes {
 		runes = append(runes[:maxValueRunes], '…')
 	}

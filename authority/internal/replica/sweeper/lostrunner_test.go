@@ -10,8 +10,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 func TestReport_OfALostRunnerAfterTheTimeIsAuditedAndBlocksNothing(t *testing.T) {

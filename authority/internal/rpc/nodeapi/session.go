@@ -24,13 +24,13 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/outbox"
-	"github.com/forgeyard/concurrency/shared/tracing"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/telemetry/tracing"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
+	"github.com/forgeyard/concurrency/shared/transport/outbox"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 )
 
 // Sessions serves SessionService.
@@ -135,7 +135,7 @@ func (s *stream) handleRegister(ctx context.Context, f *pb.UpFrame) error {
 		s.responses.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: refusal}})
 		return nil
 	}
-	takesNews := slices.Contains(r.GetAbilities(), string(ability.News))
+	takesNews := slices.Contains(r.GetAbilities(), string(compat.News))
 	if takesNews {
 		s.service.newsStreams.Store(s, nil)
 		context.AfterFunc(ctx, func() { s.service.newsStreams.Delete(s) })
@@ -155,7 +155,7 @@ func (s *stream) handleRegister(ctx context.Context, f *pb.UpFrame) error {
 		RetryAfter:       durationpb.New(a.RetryAfter),
 		LockDelay:        durationpb.New(s.service.LockDelay),
 		RenewCertificate: s.service.Coordinator.Outdated(s.caller()),
-		Abilities:        ability.List(),
+		Abilities:        compat.List(),
 		Site:             s.service.Site,
 	}
 	if (a.Code == lease.Registered || a.Code == lease.Resumed) && a.Session != nil {
@@ -169,7 +169,7 @@ func (s *stream) handleRegister(ctx context.Context, f *pb.UpFrame) error {
 		}
 		s.unregister = s.service.Connections.Join(connections.Node{Name: s.peer.Node, Tenants: s.peer.Tenants}, s.session, remote)
 		s.service.Log.Info("session "+string(a.Code), zap.String("node", s.peer.Node), zap.String("session", s.session),
-			zap.String("software", r.GetSoftware()), zap.Strings("lacks", ability.Lacking(r.GetAbilities())))
+			zap.String("software", r.GetSoftware()), zap.Strings("lacks", compat.Lacking(r.GetAbilities())))
 	}
 	s.responses.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: answer}})
 	return nil
@@ -207,7 +207,7 @@ func (s *stream) handleFrame(ctx context.Context, f *pb.UpFrame) *pb.DownFrame {
 	if fetch := f.GetFetchSet(); fetch != nil {
 		return s.handleFetchSet(ctx, fetch)
 	}
-	if err := ability.Receive(ability.Authority, f); err != nil {
+	if err := compat.Receive(compat.Authority, f); err != nil {
 		return &pb.DownFrame{Body: toFault(err)}
 	}
 	return s.handleCheckedFrame(ctx, f)
@@ -294,7 +294,7 @@ const overloadRetryAfter = time.Second
 
 // toFault returns the response to a request that was not decided.
 func toFault(err error) *pb.DownFrame_Fault {
-	var outdated *ability.OutdatedError
+	var outdated *compat.OutdatedError
 	var wait *durationpb.Duration
 	reason := lease.NoReason
 	if errors.As(err, &outdated) {
@@ -352,9 +352,9 @@ func negotiateProtocol(r *pb.Register) (uint32, error) {
 	if protocol >= max(ProtocolMin, r.GetProtocolMin()) {
 		return protocol, nil
 	}
-	older := ability.Sidecar
+	older := compat.Sidecar
 	if r.GetProtocolMin() > ProtocolMax {
-		older = ability.Authority
+		older = compat.Authority
 	}
 	return 0, status.Errorf(codes.FailedPrecondition, "no common version of the protocol: the sidecar speaks %d to %d, the authority %d to %d; upgrade the %s",
 		r.GetProtocolMin(), r.GetProtocolMax(), ProtocolMin, ProtocolMax, older)

@@ -11,11 +11,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
 )
 
 // RenewCertificate implements the service. The certificate of the tunnel identifies the caller:
@@ -38,7 +38,7 @@ func (s *Sessions) ReportRejectedWrites(ctx context.Context, r *pb.ReportRejecte
 	if !ok {
 		return nil, status.Error(codes.Unauthenticated, "no node certificate")
 	}
-	if err := ability.Receive(ability.Authority, r); err != nil {
+	if err := compat.Receive(compat.Authority, r); err != nil {
 		return nil, err
 	}
 	var reports []nodes.RejectedWrites
@@ -75,7 +75,7 @@ func (s *Sessions) Vouch(ctx context.Context, r *pb.VouchRequest) (*pb.VouchResp
 	case s.TokenSigner == nil:
 		return nil, status.Error(codes.Unimplemented, "this authority signs no fencing tokens: signing.key_file is not set")
 	}
-	if err := ability.Receive(ability.Authority, r); err != nil {
+	if err := compat.Receive(compat.Authority, r); err != nil {
 		return nil, err
 	}
 	ref := r.GetLease()

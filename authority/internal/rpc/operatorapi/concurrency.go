@@ -15,10 +15,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/shared/transport/compat"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
 )
 
 // ConcurrencyService implements pb.ConcurrencyServiceServer; the caller is in the context.
@@ -56,7 +56,7 @@ func (s *ConcurrencyService) GetStatus(ctx context.Context, _ *pb.GetStatusReque
 		RecoveryNeedsOperator: st.Recovery.NeedsOperator,
 		TimePause:             st.Pause > 0,
 		TimePauseRemaining:    durationpb.New(st.Pause),
-		Abilities:             ability.List(),
+		Abilities:             compat.List(),
 	}, nil
 }
 

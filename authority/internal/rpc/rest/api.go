@@ -13,7 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/proto"
-	"github.com/forgeyard/concurrency/shared/door"
+	"github.com/forgeyard/concurrency/shared/transport/apiserver"
 )
 
 // OpenAPIPath is where the API publishes its description, to everybody.
@@ -42,7 +42,7 @@ func New(explain Explain) (*API, error) {
 	}
 	a := &API{routes: routes, documents: map[string]document{}}
 	a.Gateway = runtime.NewServeMux(
-		runtime.WithMarshalerOption(runtime.MIMEWildcard, &door.JSON{JSONPb: runtime.JSONPb{MarshalOptions: marshalOptions()}}),
+		runtime.WithMarshalerOption(runtime.MIMEWildcard, &apiserver.JSON{JSONPb: runtime.JSONPb{MarshalOptions: marshalOptions()}}),
 		runtime.WithUnescapingMode(runtime.UnescapingModeAllExceptReserved), // %2F does not separate segments
 		runtime.WithMiddlewares(a.withRequestChecks),
 		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
@@ -88,7 +88,7 @@ func (a *API) withRequestChecks(next runtime.HandlerFunc) runtime.HandlerFunc {
 			return
 		}
 		route := a.matchedRoute(r)
-		fields := door.ListParameters(route.Method, route.Call.Input(), variables)
+		fields := apiserver.ListParameters(route.Method, route.Call.Input(), variables)
 		if checkQuery(w, r, fields) && checkValues(w, r, fields) && checkBodyMatchesPath(w, r, variables) {
 			next(w, r, variables)
 		}

@@ -8,11 +8,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/shared/door"
+	"github.com/forgeyard/concurrency/shared/transport/apiserver"
 )
 
 // checkQuery reports whether the request may proceed. If not, it has written the response.
-func checkQuery(w http.ResponseWriter, r *http.Request, allowed door.Parameters) bool {
+func checkQuery(w http.ResponseWriter, r *http.Request, allowed apiserver.Parameters) bool {
 	err := allowed.CheckQuery(r)
 	if err != nil {
 		ProblemOf(status.New(codes.InvalidArgument, err.Error())).WithReason("unknown-parameter").Write(w)
@@ -27,7 +27,7 @@ func checkBodyMatchesPath(w http.ResponseWriter, r *http.Request, variables map[
 		return true
 	}
 	var members map[string]any
-	_ = json.Unmarshal(door.Body(r), &members) // the gateway reports a malformed body
+	_ = json.Unmarshal(apiserver.Body(r), &members) // the gateway reports a malformed body
 	for name, inPath := range variables {
 		if inBody, _ := members[name].(string); inBody != "" && inBody != inPath {
 			ProblemOf(status.Newf(codes.InvalidArgument, "%s %q: must be absent from the body, because the path names %q",

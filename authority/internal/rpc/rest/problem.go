@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // Problem is an error as the API writes it.
@@ -80,7 +80,7 @@ type problemJSON struct {
 
 // Write sends the problem as the response.
 func (p Problem) Write(w http.ResponseWriter) {
-	message := plaintext.Visible(p.Message)
+	message := safetext.Visible(p.Message)
 	text, err := json.Marshal(problemJSON{
 		Type:    "https://forgeyard.dev/problems/" + p.Reason,
 		Title:   cmp.Or(http.StatusText(p.Status), p.Reason),
@@ -102,5 +102,5 @@ func (p Problem) Write(w http.ResponseWriter) {
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(p.Status)
-	_, _ = w.Write(append(plaintext.JSON(text), '\n')) // a caller that is gone reads nothing
+	_, _ = w.Write(append(safetext.JSON(text), '\n')) // a caller that is gone reads nothing
 }

@@ -13,13 +13,13 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/door"
+	"github.com/forgeyard/concurrency/shared/transport/apiserver"
 )
 
 // checkValues rewrites the parameters that users have typed for the gateway. It refuses one that the
 // gateway could not parse, and says what is allowed: the gateway itself would pass on the error of a
 // Go function. It reports whether the request may go on.
-func checkValues(w http.ResponseWriter, r *http.Request, fields door.Parameters) bool {
+func checkValues(w http.ResponseWriter, r *http.Request, fields apiserver.Parameters) bool {
 	query, changed := r.URL.Query(), false
 	asTyped := func(name string) string { return r.URL.Query().Get(name) } // the loop rewrites query
 	now := clock.System().Now()
@@ -53,7 +53,7 @@ func normalizeValue(f protoreflect.FieldDescriptor, value string, textOf func(st
 	if parses(value) {
 		return value, nil
 	}
-	read, err := door.AsTypedInRequest(f, value, textOf, now)
+	read, err := apiserver.AsTypedInRequest(f, value, textOf, now)
 	if err == nil && !parses(read) {
 		err = errors.New("must be " + describeValueFormat(f))
 	}

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/sites"
-	"github.com/forgeyard/concurrency/shared/domain"
-	"github.com/forgeyard/concurrency/shared/plaintext"
-	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
+	"github.com/forgeyard/concurrency/shared/transport/lookup"
 )
 
 const (
@@ -224,5 +224,5 @@ func refusalToError(response *http.Response) error {
 	if err != nil || r.Refusal == "" {
 		return fmt.Errorf("HTTP status %d: this is not the operator API of an authority that supports sites", response.StatusCode)
 	}
-	return fmt.Errorf("it refuses: %s", plaintext.Visible(r.Refusal))
+	return fmt.Errorf("it refuses: %s", safetext.Visible(r.Refusal))
 }

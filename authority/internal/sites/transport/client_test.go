@@ -16,10 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
-	"github.com/forgeyard/concurrency/shared/domain"
-	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
+	"github.com/forgeyard/concurrency/shared/transport/lookup/lookuptest"
 )
 
 // eventually repeats a call, because a busy machine lets one time out.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
-	"github.com/forgeyard/concurrency/shared/domain"
-	"github.com/forgeyard/concurrency/shared/door"
+	"github.com/forgeyard/concurrency/shared/rules/domain"
+	"github.com/forgeyard/concurrency/shared/transport/apiserver"
 )
 
 // Prefix begins the paths of Handler.
@@ -51,7 +51,7 @@ func (l *Link) Handler(site *sites.Service, log *zap.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		r = door.Limits{Bytes: MaxQuestion, Within: door.BodyTimeout}.Bound(w, r)
+		r = apiserver.Limits{Bytes: MaxQuestion, Within: apiserver.BodyTimeout}.Bound(w, r)
 		if site.Name() == "" {
 			writeRefusal(w, http.StatusNotFound, "that authority is no site; set site.name and site.key_file in its configuration")
 			return

@@ -2,8 +2,8 @@ package sqlread
 
 import (
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/refusal"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/rules/refusal"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 )
 
 // ScanWaiter reads the column body of the table waiter.

@@ -2,7 +2,7 @@ package sqlread
 
 import (
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 // ReservationRow is a reservation with the values that its row has besides.

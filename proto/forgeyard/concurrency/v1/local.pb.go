@@ -2250,7 +2250,7 @@ type StatusResponse struct {
 	Proxy        string                 `protobuf:"bytes,9,opt,name=proxy,proto3" json:"proxy,omitempty"` // address of the base-URL listener
 	Detail       string                 `protobuf:"bytes,10,opt,name=detail,proto3" json:"detail,omitempty"`
 	Warning      string                 `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`     // a promise that this sidecar cannot keep here, and what to do
-	Abilities    []string               `protobuf:"bytes,12,rep,name=abilities,proto3" json:"abilities,omitempty"` // as package ability lists them
+	Abilities    []string               `protobuf:"bytes,12,rep,name=abilities,proto3" json:"abilities,omitempty"` // as package compat lists them
 	Providers    []string               `protobuf:"bytes,13,rep,name=providers,proto3" json:"providers,omitempty"` // the names of the configured providers
 	Site         string                 `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`         // authority.site of the sidecar, or else the site that its authority has named
 	// Whether the hardware clock shows a pause of this machine by its hypervisor: none, working, failing, slow or

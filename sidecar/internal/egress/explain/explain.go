@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
@@ -79,7 +79,7 @@ func (e *explanation) writeIdempotencyToken(signed []route.Signature) {
 	if t.Header == "" {
 		e.writeLine("token", "%s, from the effect's id; nothing says that the provider recognises a retry by it", proxy.HeaderKey)
 	} else {
-		e.writeLine("token", "%s, from the effect's id, at most %d characters; known to the provider for %s", t.Header, t.MaxLength, moment.Short(t.Lifetime))
+		e.writeLine("token", "%s, from the effect's id, at most %d characters; known to the provider for %s", t.Header, t.MaxLength, timetext.Short(t.Lifetime))
 		if t.Replays {
 			e.writeLine("", "a retry is sent, and the provider gives its first response again")
 		}
@@ -134,7 +134,7 @@ func (e *explanation) writeProbe() {
 		e.writeLine("", "%s", describeProbeRule(a))
 	}
 	e.writeSource(p.Source)
-	e.writeLine("window", "%s after the attempt ended (chosen here); before that, nothing found proves nothing", moment.Short(p.Window))
+	e.writeLine("window", "%s after the attempt ended (chosen here); before that, nothing found proves nothing", timetext.Short(p.Window))
 }
 
 func describeProbeRule(a route.Answer) string {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/internal/dockerapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
@@ -67,7 +67,7 @@ func (r *attachReader) Read(b []byte) (int, error) {
 	if err := r.link.followIfForeground(process); err != nil {
 		why := "it cannot follow the container, so it has not passed on the request to attach: " + egress.Cause(err)
 		r.link.f.cfg.Log.Warn("container not followed", zap.String("provider", r.link.dest.provider.Name), zap.Error(err))
-		r.link.dest.tellRun(jobnet.ConnectResponse{Step: jobnet.Rejected, Target: r.link.dest.address, Text: plaintext.Visible(why)})
+		r.link.dest.tellRun(jobnet.ConnectResponse{Step: jobnet.Rejected, Target: r.link.dest.address, Text: safetext.Visible(why)})
 		return 0, err
 	}
 	return n, err

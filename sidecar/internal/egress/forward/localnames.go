@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/forgeyard/concurrency/shared/tunnel/lookup"
+	"github.com/forgeyard/concurrency/shared/transport/lookup"
 )
 
 // errPresumedAbsent stands for an error response that means "does not exist". It is weaker than a denial, so it

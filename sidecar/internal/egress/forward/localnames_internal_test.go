@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/forgeyard/concurrency/shared/tunnel/lookup/lookuptest"
+	"github.com/forgeyard/concurrency/shared/transport/lookup/lookuptest"
 )
 
 const (

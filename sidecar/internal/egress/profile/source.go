@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/text/conffile"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 

@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
@@ -69,7 +69,7 @@ func (p *Proxy) drainGRPCRetryBody(w http.ResponseWriter, r *http.Request) {
 // setGRPCRefusal writes a refusal as a gRPC status. prefix is http.TrailerPrefix where
 // the head of the response has left already.
 func setGRPCRefusal(h http.Header, prefix string, why *gate.Refusal) {
-	setGRPCStatus(h, prefix, rpcFailedPrecondition, plaintext.Visible(why.Detail))
+	setGRPCStatus(h, prefix, rpcFailedPrecondition, safetext.Visible(why.Detail))
 	h.Set(prefix+HeaderRefusal, string(why.Code))
 	if why.Term.Cause != "" {
 		h.Set(prefix+HeaderCause, why.Term.Cause)

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/shared/sdnotify"
+	"github.com/forgeyard/concurrency/shared/host/sdnotify"
 )
 
 // listenFDsStart is SD_LISTEN_FDS_START.

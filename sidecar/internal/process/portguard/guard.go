@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/ports"
@@ -163,7 +163,7 @@ func (g *Guard) searchOnce(s node.PortSearch, record grantRecord) (found []node.
 		if verdict == ignore {
 			continue
 		}
-		name := plaintext.Visible(u.Name())
+		name := safetext.Visible(u.Name())
 		found = append(found, node.Survivor{PID: u.PID, StartTime: u.StartTime, Name: name, Port: u.Port})
 		if verdict == kill && s.MayKill && u.Kill() == nil { // the next search shows what is left
 			g.cfg.Log.Warn("killed a process of an ended lease, because it still had the port open",

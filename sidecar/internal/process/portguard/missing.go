@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/ports"
 )
 

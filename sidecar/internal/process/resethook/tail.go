@@ -4,7 +4,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // Bounds of what is kept of a hook's output, in bytes.
@@ -35,7 +35,7 @@ func (t *tailBuffer) String() string {
 	defer t.mu.Unlock()
 	lines := strings.Split(strings.ToValidUTF8(string(t.text), " "), "\n")
 	for i, line := range lines {
-		lines[i] = plaintext.ReplaceHidden(line, ' ')
+		lines[i] = safetext.ReplaceHidden(line, ' ')
 	}
 	return strings.Join(lines, "\n")
 }

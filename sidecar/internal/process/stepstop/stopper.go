@@ -9,7 +9,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -39,7 +39,7 @@ func (s *Stopper) Search(search node.StepSearch) (left []node.Survivor) {
 	}
 	s.rememberProcesses(key, processes)
 	for _, p := range processes {
-		left = append(left, node.Survivor{PID: p.PID, StartTime: p.StartTime, Name: plaintext.Visible(p.Name()), IsOfStep: true})
+		left = append(left, node.Survivor{PID: p.PID, StartTime: p.StartTime, Name: safetext.Visible(p.Name()), IsOfStep: true})
 		if search.MayKill {
 			_ = p.Kill() // the next search shows what is left
 		}

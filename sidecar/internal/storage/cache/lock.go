@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/forgeyard/concurrency/shared/filelock"
+	"github.com/forgeyard/concurrency/shared/host/filelock"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/wal"
 )
 

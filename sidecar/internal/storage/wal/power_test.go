@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile/disktest"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile/disktest"
 )
 
 func TestAPowerLossKeepsWhatWasSynced(t *testing.T) {

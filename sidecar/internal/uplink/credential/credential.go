@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
+	"github.com/forgeyard/concurrency/shared/transport/identity"
 )
 
 // Issued is what an authority gave for a key.
@@ -208,7 +208,7 @@ func (c *Credential) Problem() string {
 	if c.pair.Leaf == nil || c.cfg.Clock.Now().Before(c.pair.Leaf.NotAfter) {
 		return ""
 	}
-	return fmt.Sprintf("the certificate of node %s expired on %s", c.cfg.Node, moment.Format(c.pair.Leaf.NotAfter.UTC()))
+	return fmt.Sprintf("the certificate of node %s expired on %s", c.cfg.Node, timetext.Format(c.pair.Leaf.NotAfter.UTC()))
 }
 
 // remainingValidity is how long the certificate is still valid; negative when it is not.
@@ -257,7 +257,7 @@ func (c *Credential) checkIssued(got Issued, key crypto.Signer) error {
 		return errors.New("it is of another key")
 	}
 	if now := c.cfg.Clock.Now(); !now.Before(leaf.NotAfter) {
-		return fmt.Errorf("it ended on %s, and this node's clock says %s", moment.Format(leaf.NotAfter.UTC()), moment.Format(now.UTC()))
+		return fmt.Errorf("it ended on %s, and this node's clock says %s", timetext.Format(leaf.NotAfter.UTC()), timetext.Format(now.UTC()))
 	}
 	c.mu.Lock()
 	former := c.pair.Leaf

@@ -1,8 +1,8 @@
 package renewals
 
 import (
-	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
 )
 
 // diskState is what the real writes of the sidecar show about its disk.

@@ -2,7 +2,7 @@ package renewals
 
 import (
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
 
 // recordGeneration takes the generation of a confirmed heartbeat. A higher one shows that the

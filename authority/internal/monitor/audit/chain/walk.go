@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/lease/auditaction"
-	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
 // MaxProblems is how many problems a report names. It counts all.
@@ -151,7 +151,7 @@ func (w *Walk) reportInserted(line store.AuditLine) {
 }
 
 func (w *Walk) checkLine(e entry, head header, line *store.AuditLine) {
-	at := func() string { return moment.Format(time.Unix(e.at, 0).UTC()) }
+	at := func() string { return timetext.Format(time.Unix(e.at, 0).UTC()) }
 	switch {
 	case line == nil && e.at < w.lapsed:
 	case line == nil:
@@ -174,6 +174,6 @@ func (w *Walk) countIntactLine(line store.AuditLine, head header) {
 	case auditaction.TailLost:
 		w.LostTail = line.Seq
 	case auditaction.TailRemoved:
-		w.Report(TailRemoved, line.Seq, "the end of the log was removed before line %d of %s", line.Seq, moment.Format(line.At.UTC()))
+		w.Report(TailRemoved, line.Seq, "the end of the log was removed before line %d of %s", line.Seq, timetext.Format(line.At.UTC()))
 	}
 }

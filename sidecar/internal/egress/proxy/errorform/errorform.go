@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // Form is how the clients of a provider expect an error. The zero value is the problem document.
@@ -55,7 +55,7 @@ type object = map[string]any
 // Write returns the response to a refused request that had this header.
 func (f Form) Write(r Refusal, request http.Header) (contentType string, body []byte) {
 	accept := strings.Join(request.Values("Accept"), ",")
-	text := "forgeyard: " + r.Code + ": " + plaintext.Visible(r.Detail)
+	text := "forgeyard: " + r.Code + ": " + safetext.Visible(r.Detail)
 	switch {
 	case strings.Contains(accept, problemType):
 		return problemType, mustEncodeJSON(r.Problem)
@@ -129,7 +129,7 @@ func mustEncodeJSON(v any) []byte {
 	if err != nil {
 		panic("errorform: encode JSON: " + err.Error()) // texts and numbers always encode
 	}
-	return append(plaintext.JSON(text), '\n')
+	return append(safetext.JSON(text), '\n')
 }
 
 // ociErrorCode returns DENIED, a code of the OCI specification, unless a retry can help. Clients

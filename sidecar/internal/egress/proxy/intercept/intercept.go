@@ -18,8 +18,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/host/atomicfile"
 )
 
 // Lifetimes of certificates. One is replaced when 1/renewalDivisor of its lifetime is left.

@@ -1,7 +1,0 @@
-// Package lazyregexp compiles regular expressions at their first use. Every job starts the forgeyard
-// command, which would otherwise compile dozens that it does not need.
-//
-// To test it:
-//
-//	go test ./shared/moment
-package lazyregexp

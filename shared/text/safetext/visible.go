@@ -1,0 +1,95 @@
+package safetext
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Visible returns text as one line in which everything can be seen. It writes hidden characters
+// and invalid bytes as Go's escapes, such as \n, \x1b and \u202e. It also escapes one character of
+// each command of a CI system: "##[error]" becomes "##\x5berror]". A joiner that belongs to
+// the spelling of a word or an emoji stays.
+func Visible(text string) string {
+	return escapeUnsafeRunes(text, func(r rune, raw string) string {
+		if len(raw) == 1 && unicode.IsGraphic(r) { // the mark of a command, or an invalid byte
+			return fmt.Sprintf(`\x%02x`, raw[0])
+		}
+		return strings.Trim(strconv.QuoteRuneToASCII(r), "'")
+	})
+}
+
+// Lines is Visible for a text whose line breaks and indentation are the program's own.
+func Lines(text string) string {
+	lines := strings.Split(text, "\n")
+	for i, line := range lines {
+		rest := strings.TrimLeft(line, "\t")
+		lines[i] = line[:len(line)-len(rest)] + Visible(rest)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// Hidden reports whether a character shows nothing itself. Such are line breaks, tabs, control
+// characters, marks of direction, characters without width, and unassigned ones. Spaces are not.
+func Hidden(r rune) bool {
+	if r < utf8.RuneSelf {
+		return r < ' ' || r == unicode.MaxASCII
+	}
+	const blankBraille = '\u2800'
+	return !unicode.IsGraphic(r) || r == blankBraille ||
+		unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
+}
+
+// escapeUnsafeRunes replaces each character that could act with the result of escape. It allocates nothing
+// for a text without one.
+func escapeUnsafeRunes(text string, escape func(r rune, raw string) string) string {
+	var out strings.Builder
+	copied, first := 0, indexOfCICommand(text)
+	for i := 0; i < len(text); {
+		r, size := utf8.DecodeRuneInString(text[i:])
+		invalid := r == utf8.RuneError && size == 1
+		isHidden := Hidden(r) && !isPartOfSpelling(text[:i], r, text[i+size:])
+		opensCommand := i == first || r == '[' && endsWithCICommandPrefix(text[:i])
+		if invalid || isHidden || opensCommand {
+			out.WriteString(text[copied:i])
+			out.WriteString(escape(r, text[i:i+size]))
+			copied = i + size
+		}
+		i += size
+	}
+	if copied == 0 {
+		return text
+	}
+	return out.String() + text[copied:]
+}
+
+// ReplaceHidden returns text with a replacement for each hidden character that Visible would escape.
+func ReplaceHidden(text string, replacement rune) string {
+	var out strings.Builder
+	for i := 0; i < len(text); {
+		r, size := utf8.DecodeRuneInString(text[i:])
+		if Hidden(r) && !isPartOfSpelling(text[:i], r, text[i+size:]) {
+			r = replacement
+		}
+		out.WriteRune(r)
+		i += size
+	}
+	return out.String()
+}
+
+var escapes = regexp.MustCompile(`\\(x[0-9a-f]{2}|u[0-9a-f]{4}|U[0-9a-f]{8})`)
+
+// Unescape returns the text for which Visible may have printed this one. It leaves the escapes of control characters
+// and of invalid bytes, which no name has.
+func Unescape(text string) string {
+	return escapes.ReplaceAllStringFunc(text, func(escape string) string {
+		raw, err := strconv.Unquote(`"` + escape + `"`)
+		if err != nil || !utf8.ValidString(raw) || strings.ContainsFunc(raw, unicode.IsControl) {
+			return escape
+		}
+		return raw
+	})
+}

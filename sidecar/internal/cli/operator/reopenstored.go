@@ -1,0 +1,145 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli"
+)
+
+// maxLeasesAfterBlock is how many of the newest leases of a scope are searched for a job that has followed a block.
+const maxLeasesAfterBlock = 100
+
+// Why the audit log lacks a contradiction that the command itself has refused.
+const (
+	// A sidecar gets no lease on an open scope.
+	notAuditedAtSidecar = "to put yours into the audit log, repeat the command with an operator's file in --config"
+	// Peer 0.8: its authority does not compare outcomes.
+	notAuditedByAuthority = "the audit log does not have your outcome, because this authority is too old to record it"
+)
+
+// nameResolvedEffect gives --outcome without --effect to the effect that it was meant for, if somebody has
+// reopened the scope first. The authority can then refuse a contradiction. It stores no outcome twice.
+// After another job, the outcome may be meant for that job, so no effect gets it.
+func (r *reopenRun) nameResolvedEffect(ctx context.Context, c pb.ConcurrencyServiceClient, args []string) {
+	isReopened := namesOneScope(args) && len(r.listed) == 0 && len(r.checked) == 1
+	if !isReopened || len(r.outcomes) != 1 {
+		return
+	}
+	got, err := c.GetEvidence(ctx, &pb.GetEvidenceRequest{Scope: args[0]})
+	if err != nil { // the reopening says why, as for an unknown scope
+		return
+	}
+	ids, effectEpoch := selectLastResolved(got.GetEvidence().GetEffects(), r.seenEpoch)
+	meantEpoch := cmp.Or(r.seenEpoch, got.GetEvidence().GetScope().GetEpoch())
+	if len(ids) == 0 || mayJobHaveFollowed(ctx, c, args[0], effectEpoch, meantEpoch) {
+		return
+	}
+	for _, id := range ids {
+		said := &pb.Resolution{Effect: id, Outcome: r.outcomes[0], Seen: r.seen}
+		r.checked[0].Resolutions = append(r.checked[0].Resolutions, said)
+	}
+}
+
+// mayJobHaveFollowed reports whether a job may have held the scope with an epoch above after, up to until.
+func mayJobHaveFollowed(ctx context.Context, c pb.ConcurrencyServiceClient, name string, after, until uint64) bool {
+	if until <= after+1 { // the reopening has taken one epoch
+		return false
+	}
+	if _, isAtSidecar := c.(sidecarClient); isAtSidecar { // it does not know the leases of other nodes
+		return true
+	}
+	list, err := c.ListLeases(ctx, &pb.ListLeasesRequest{Scope: name, Ended: true, Limit: maxLeasesAfterBlock, SkipTotal: true})
+	if err != nil {
+		return true
+	}
+	for _, row := range list.GetLeases() { // the highest epoch first
+		l := row.GetLease()
+		if l.GetEpoch() <= after {
+			return false
+		}
+		purpose := lease.Purpose(l.GetPurpose())
+		isJob := purpose != lease.Reconcile && purpose != lease.Clean
+		if isJob && l.GetEpoch() <= until {
+			return true
+		}
+	}
+	return true
+}
+
+// selectLastResolved returns the ids of the effects that got the outcome succeeded or failed in the last block,
+// and their epoch. It ignores the holders after seenEpoch, unless that is 0.
+func selectLastResolved(effects []*pb.ReportedEffect, seenEpoch uint64) (ids []string, last uint64) {
+	effects = slices.DeleteFunc(slices.Clone(effects), func(r *pb.ReportedEffect) bool {
+		isLater := seenEpoch != 0 && r.GetEffect().GetEpoch() > seenEpoch
+		return isLater || r.GetEffect().GetState() != string(effect.Reconciled)
+	})
+	for _, r := range effects {
+		last = max(last, r.GetEffect().GetEpoch())
+	}
+	for _, r := range effects {
+		outcome := effect.State(r.GetResolution().GetOutcome())
+		isKnown := outcome == effect.Succeeded || outcome == effect.Failed
+		if isKnown && r.GetEffect().GetEpoch() == last {
+			ids = append(ids, r.GetEffect().GetId())
+		}
+	}
+	return ids, last
+}
+
+// checkStoredOutcomes returns the result of a reopening that comes after another one, or nil. auditNote says why
+// the audit log lacks a contradiction.
+func checkStoredOutcomes(e *pb.Evidence, checked *pb.CheckedScope, auditNote string) *pb.Answer {
+	var late *pb.Answer
+	for _, said := range wire.FromResolutions(checked.GetResolutions()) {
+		stored, isStored := findStoredOutcome(e, said.Effect)
+		switch {
+		case !isStored:
+		case stored.Contradicts(said):
+			return newRejection(lease.OutcomeConflict, lease.DescribeConflict(string(said.Outcome), stored.String(), auditNote))
+		case late == nil && !isClosed(e):
+			detail := lease.AppendSentence(lease.OpenAlready+lease.TextNotRecorded, stored.String())
+			late = &pb.Answer{Code: string(lease.AlreadyEnded), Detail: detail}
+		}
+	}
+	return late
+}
+
+func findStoredOutcome(e *pb.Evidence, id string) (lease.StoredOutcome, bool) {
+	at := slices.IndexFunc(e.GetEffects(), func(r *pb.ReportedEffect) bool { return r.GetEffect().GetId() == id })
+	if at < 0 {
+		return lease.StoredOutcome{}, false
+	}
+	evidence, err := wire.FromReported(e.GetEffects()[at])
+	if err != nil {
+		return lease.StoredOutcome{}, false
+	}
+	return evidence.StoredOutcome()
+}
+
+// refuseMissedContradiction turns the result "open already" into a refusal, if an outcome contradicts the stored one.
+// Peer 0.8: later authorities refuse it themselves.
+func (r *reopenRun) refuseMissedContradiction(ctx context.Context, a *cli.App, c pb.ConcurrencyServiceClient, got *pb.ReopenScopesResponse) {
+	if len(got.GetScopes()) != 1 || len(r.checked[0].GetResolutions()) == 0 {
+		return
+	}
+	result := got.GetScopes()[0]
+	if result.GetAnswer().GetCode() != string(lease.AlreadyEnded) {
+		return
+	}
+	read, err := c.GetEvidence(ctx, &pb.GetEvidenceRequest{Scope: result.GetScope()})
+	if err != nil {
+		a.Say("warning: your outcome may contradict the stored one, which could not be read. See `forgeyard evidence %s`", result.GetScope())
+		return
+	}
+	answer := checkStoredOutcomes(read.GetEvidence(), r.checked[0], notAuditedByAuthority)
+	if answer.GetReason() == string(lease.OutcomeConflict) {
+		result.Open = false
+		result.Answer = answer
+	}
+}

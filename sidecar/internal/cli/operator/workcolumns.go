@@ -1,0 +1,38 @@
+package operator
+
+import (
+	"strconv"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/transport/wire"
+)
+
+// workColumns is true if a table of leases ends with their ordinals and operations.
+type workColumns bool
+
+func (w workColumns) titles() []any {
+	if !w {
+		return nil
+	}
+	return []any{"ORDINAL", "OPERATION"}
+}
+
+func (w workColumns) cells(m *pb.Lease) []any {
+	if !w {
+		return nil
+	}
+	l, _ := wire.FromLease(m) // the cells of a malformed lease stay empty
+	ordinal := ""
+	if l.Ordinal != 0 {
+		ordinal = strconv.FormatUint(l.Ordinal, 10)
+	}
+	return []any{ordinal, l.Operation()}
+}
+
+// describeWork returns the ordinal and the operation of a lease for a sentence. It is empty if there is neither.
+func describeWork(m *pb.Lease) string {
+	l, _ := wire.FromLease(m)
+	return l.DescribeWork()
+}
+
+func namesWork(m *pb.Lease) bool { return describeWork(m) != "" }

@@ -1,0 +1,78 @@
+//go:build linux
+
+package run
+
+import (
+	"cmp"
+	"errors"
+	"syscall"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/via"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
+)
+
+// commandEnd is the ending of a command, with what the run concludes from it. The zero value is for no command.
+type commandEnd struct {
+	wrap.Ending
+	drainResult
+	// wasSudoRefused is true if only the fence has kept sudo from working. The script may have ignored that.
+	wasSudoRefused bool
+	// hasCrashed is true if the command exited by itself as if killed, and could only act through the sidecar.
+	hasCrashed bool
+	// mayHaveBypassed is true if the command has not succeeded, and may have bypassed the sidecar.
+	mayHaveBypassed bool
+	// skipsRelease is true if the run must end without a release, although the watcher has not killed the command.
+	skipsRelease bool
+	// result goes into the history of the scope.
+	result lease.JobResult
+}
+
+// drainResult is how the wait for what a command has sent has ended.
+type drainResult struct {
+	// undelivered says why a provider has not got all that the command has sent. It is empty if nothing is lost.
+	undelivered string
+	// wasSignalled is true if a signal has come during that wait.
+	wasSignalled bool
+}
+
+// mayRelease is false if only the end of this process can tell the sidecar that the outcome is unknown.
+func (e commandEnd) mayRelease() bool { return !e.WasKilled && !e.skipsRelease }
+
+// hasLostHold is false for a command that was told to end while its hold went on: unconfirmed, or superseded.
+func (e commandEnd) hasLostHold() bool {
+	_, isUnconfirmed := errors.AsType[*wrap.UnconfirmedError](e.Verdict)
+	_, isSuperseded := errors.AsType[*client.SupersededError](e.Verdict)
+	return e.Verdict != nil && !isUnconfirmed && !isSuperseded
+}
+
+// judgeCommand alone decides whether a command has succeeded. One that was told to end and exits with 0 may have
+// done only a part of its work, so its result is unknown.
+func judgeCommand(end commandEnd) lease.JobResult {
+	code := cmp.Or(end.Code, end.CodeOfWork()) // a command of which a part was killed has failed
+	switch {
+	case code != 0:
+		return lease.JobResult{Status: lease.JobFailed, ExitCode: code}
+	case end.undelivered != "":
+		return lease.JobResult{Status: lease.JobFailed, ExitCode: via.ExitUnfinishedWork}
+	case end.UnfinishedWork != "" || end.wasSudoRefused:
+		return lease.JobResult{Status: lease.JobFailed, ExitCode: via.ExitUnfinishedWork}
+	case end.Verdict != nil || end.WasCancelled:
+		return lease.JobResult{}
+	}
+	return lease.JobResult{Status: lease.JobSucceeded}
+}
+
+// lastSignal is the highest number of a signal on Linux.
+const lastSignal = 64
+
+// isKilledExitCode reports whether an exit code says that a signal ended the command, or a program
+// that it waited for: a shell, docker and kubectl exit with 128+n then. A command that was asked to
+// end could clean up, and counts as ended by itself.
+func isKilledExitCode(code int) bool {
+	n := code - shell.ExitOfSignal
+	_, asked := wrap.DescribeStopSignal(syscall.Signal(n))
+	return 0 < n && n <= lastSignal && !asked
+}
