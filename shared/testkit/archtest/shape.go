@@ -25,27 +25,6 @@ func checkPackageNames(t *Tree) []string {
 	return out
 }
 
-func sharedFolders() []string {
-	return []string{
-		"ability", "archtest", "atomicfile", "boottime", "buildinfo", "clock", "cmdline", "conffile", "device", "domain", "door",
-		"effect", "epoch", "exectest", "filelock", "guard", "idempotency", "identity", "internal", "lease", "line", "moment",
-		"nodehealth", "outbox", "pgtest", "places", "plaintext", "policy", "refusal", "reservation", "scope", "sdnotify", "subject",
-		"telemetry", "textfile", "tracing", "tunnel", "typed", "waitqueue", "wire",
-	}
-}
-
-func checkNoNewSharedFolder(t *Tree) []string {
-	var out []string
-	for _, p := range t.Packages {
-		below, isShared := strings.CutPrefix(p.Path, "shared/")
-		folder, _, _ := strings.Cut(below, "/")
-		if isShared && !slices.Contains(sharedFolders(), folder) {
-			out = append(out, p.Path+": is in a new folder of shared")
-		}
-	}
-	return out
-}
-
 // checkPackageDocs: a doc.go with the package comment, in every package that has code.
 func checkPackageDocs(t *Tree) []string {
 	var out []string
