@@ -60,7 +60,7 @@ func falseAlarmGuards() []mutant {
 		{"alarm: a release waits for the last data", egress + "hangup.go", "if h.AwaitData(ctx) {\n\t\t\twaited = 0", "if false {\n\t\t\twaited = 0", "./sidecar/internal/egress -run=TestHangUp_RunsNoTimeout"},
 		{"alarm: a connection waits for the heartbeat", egress + "permit.go", "if lease.Term().MayBePaused && ", "if false && ", forwarder + "TestAlarm_DelaysAConnection"},
 		{"alarm: a release waits for a new connection", egress + "permit.go", "if c.IsOpenConnection {", "if false {", forwarder + "TestAlarm_DelaysAConnection"},
-		{"alarm: it stalls no ssh session", egress + "forward/outcome.go", "return outage.Affects(", "return t.MayBePaused || outage.Affects(", forwarder + "TestAlarm_Stalls"},
+		{"alarm: it stalls no ssh session", egress + "forward/outcome.go", "return t.IsInOutage(", "return t.MayBePaused || t.IsInOutage(", forwarder + "TestAlarm_Stalls"},
 		{"alarm: its outage stalls an ssh session", egress + "forward/outcome.go", "if !t.MayBePaused || ", "if true || ", forwarder + "TestAlarm_Stalls"},
 		{"alarm: only a supervisor sees it", alarms, " && h.request.Binding.Supervised", "", node + " -run=TestAlarm_MovesNoDeadline"},
 		{"alarm: an erratic clock is ignored", alarms, "if n.pending.overtaken < maxOvertaken {", "if true {", story("false-alarms-end-no-job")},

@@ -21,7 +21,7 @@ func stopRules() []mutant {
 		{"a stop cuts only the pool of a named controller", work, "caller.IsController", "(caller.IsController || true)", endless},
 		{"a stop cuts only a quiet loan", work, "c.QuietFor < loanQuietTime", "false", endless},
 		{"a stop waits for the run of a borrower", work, "h.Binding.Detach > 0 && ", "", endless},
-		{"a stop waits for the device of a job", work, "loanid.HasSuffix(h.Job)", "(loanid.HasSuffix(h.Job) || true)", endless},
+		{"a stop waits for the device of a job", work, "h.Job.IsLoan()", "(h.Job.IsLoan() || true)", endless},
 		{"a read-only connection hides no write", work, " && c.IsFenced", "", endless},
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/sidecar/internal/commandid"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -207,7 +206,7 @@ type endedHolds struct {
 	next      uint64
 	bySlot    map[uint64]*node.EndedHold
 	byKey     map[string]*node.EndedHold
-	byCommand map[commandid.Key]*node.EndedHold
+	byCommand map[node.CommandKey]*node.EndedHold
 	// successes has the results with an ordinal, by lease. Their write may have failed.
 	successes map[string]node.LeaseResult
 }
@@ -216,7 +215,7 @@ func newEndedHolds(stored []node.EndedHold) endedHolds {
 	x := endedHolds{
 		bySlot:    map[uint64]*node.EndedHold{},
 		byKey:     map[string]*node.EndedHold{},
-		byCommand: map[commandid.Key]*node.EndedHold{},
+		byCommand: map[node.CommandKey]*node.EndedHold{},
 		successes: map[string]node.LeaseResult{},
 	}
 	for _, e := range stored {
@@ -231,7 +230,7 @@ func (x *endedHolds) add(e *node.EndedHold) {
 		if key := old.Terms[0].Key; x.byKey[key] == old {
 			delete(x.byKey, key)
 		}
-		if id := (commandid.Key{UID: old.UID, ID: old.CommandID}); x.byCommand[id] == old {
+		if id := (node.CommandKey{UID: old.UID, ID: old.CommandID}); x.byCommand[id] == old {
 			delete(x.byCommand, id)
 		}
 	}
@@ -239,7 +238,7 @@ func (x *endedHolds) add(e *node.EndedHold) {
 	x.byKey[e.Terms[0].Key] = e
 	x.next = e.Number + 1
 	if e.CommandID != "" {
-		x.byCommand[commandid.Key{UID: e.UID, ID: e.CommandID}] = e
+		x.byCommand[node.CommandKey{UID: e.UID, ID: e.CommandID}] = e
 	}
 }
 
@@ -318,7 +317,7 @@ func (k *Keeper) storeSuccessAgain(ended *node.EndedHold, others []ownership.Ter
 
 // findEndedRequest returns the ended request that r is a retry of, unless the node still knows it.
 func (k *Keeper) findEndedRequest(r node.Request) *node.EndedHold {
-	e := k.ended.byCommand[commandid.Key{UID: r.UID, ID: r.CommandID}]
+	e := k.ended.byCommand[node.CommandKey{UID: r.UID, ID: r.CommandID}]
 	if e == nil {
 		return nil
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/sidecar/internal/commandid"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -168,11 +167,11 @@ type requests struct {
 	*Node
 	byKey     map[ownership.Key]*request // of the first hold, until all holds are gone
 	byID      map[string]*request        // of the present attempt
-	byCommand map[commandid.Key]*request
+	byCommand map[CommandKey]*request
 }
 
 func (n *requests) handleStart(e Start) {
-	known := n.byCommand[commandid.Key{UID: e.Request.UID, ID: e.Request.CommandID}]
+	known := n.byCommand[CommandKey{UID: e.Request.UID, ID: e.Request.CommandID}]
 	if known != nil {
 		n.work.Answer = Answer{Hold: known.holds[0].term.Key}
 		if !known.matchesRetry(e.Request) {
@@ -217,7 +216,7 @@ func (n *requests) indexRequest(r *request) {
 	n.tickets.trackRequest(r)
 	n.byKey[r.holds[0].term.Key] = r
 	if r.CommandID != "" {
-		n.byCommand[commandid.Key{UID: r.UID, ID: r.CommandID}] = r
+		n.byCommand[CommandKey{UID: r.UID, ID: r.CommandID}] = r
 	}
 }
 
@@ -225,7 +224,7 @@ func (n *requests) indexRequest(r *request) {
 func (n *requests) onHoldRemoved(h *hold) {
 	r := h.request
 	if h == r.holds[0] {
-		delete(n.byCommand, commandid.Key{UID: r.UID, ID: r.CommandID})
+		delete(n.byCommand, CommandKey{UID: r.UID, ID: r.CommandID})
 	}
 	remains := func(h *hold) bool { return h.stage != gone }
 	if !slices.ContainsFunc(r.holds, remains) {

@@ -1,6 +1,9 @@
 package ownership
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,4 +51,23 @@ func (r Releaser) Owns(job Job, lease string) bool {
 		return true
 	}
 	return job == "" && len(r.Leases) == 0
+}
+
+// `forgeyard acquire` finds the loan of devices that it extends by the id of its job, and a sidecar that stops tells
+// a borrower from a job.
+const (
+	loanPrefix    = "loan-"
+	loanHashBytes = 12
+)
+
+// NewLoanSuffix returns the end of the id of a loan. It is the same for each repeat of a command.
+func NewLoanSuffix(command string) string {
+	sum := sha256.Sum256([]byte(command))
+	return fmt.Sprintf("/%s%x", loanPrefix, sum[:loanHashBytes])
+}
+
+// IsLoan reports whether j ends as the id of a loan.
+func (j Job) IsLoan() bool {
+	hash, hasPrefix := strings.CutPrefix(path.Base(string(j)), loanPrefix)
+	return hasPrefix && len(hash) == 2*loanHashBytes
 }

@@ -7,10 +7,10 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // homeRows limits each list of the first page: timed blocks, decisions and reservations.
@@ -150,8 +150,8 @@ func (e caseView) DeviceNames() string {
 			names = append(names, s.Name)
 		}
 	}
-	return textlist.JoinFirst(names, maxCaseNames, ", ")
+	return safetext.JoinFirst(names, maxCaseNames, ", ")
 }
 
 // HostNames lists the first dead hosts.
-func (e caseView) HostNames() string { return textlist.JoinFirst(e.Hosts, maxCaseNames, ", ") }
+func (e caseView) HostNames() string { return safetext.JoinFirst(e.Hosts, maxCaseNames, ", ") }

@@ -15,11 +15,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/domain"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/shared/text/timetext"
 	"github.com/forgeyard/concurrency/shared/text/usertext"
 )
@@ -404,7 +404,7 @@ func (t takeOverData) ClosedNames() string {
 	for _, rec := range t.Taken.Closed {
 		names = append(names, rec.Scope.String())
 	}
-	return textlist.JoinFirst(names, listed, ", ")
+	return safetext.JoinFirst(names, listed, ", ")
 }
 
 // Shown is a hash of the decision on the page of the dry run.

@@ -12,7 +12,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -153,7 +152,7 @@ func (e *Engine) KeptUntil() time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	at := e.opts.Clock.Boot()
-	return timeorder.PickEarlier(h.steady.Now(h.watch.Now(at), at), earliest)
+	return clock.PickEarlier(h.steady.Now(h.watch.Now(at), at), earliest)
 }
 
 // errGenerationFell says that a transaction read a lower generation than one seen before. Without

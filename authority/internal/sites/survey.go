@@ -9,11 +9,11 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/rules/domain"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/shared/transport/lookup"
 )
 
@@ -97,7 +97,7 @@ func (s *Service) describePolicyDiff(m *domain.Map, p domain.Pattern, site strin
 			lines = append(lines, fmt.Sprintf("nodes lets %s acquire %s at %s and not at %s", d.Nodes, d.Scope, allows, forbids))
 		}
 	}
-	return textlist.JoinFirst(lines, 5, ", ")
+	return safetext.JoinFirst(lines, 5, ", ")
 }
 
 // Warning is something that would surprise operators after a takeover of a domain.

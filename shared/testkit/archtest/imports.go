@@ -119,9 +119,9 @@ func purePackages() []string {
 		"shared/scope", "shared/epoch", "shared/rules/domain", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/rules/reservation",
 		"shared/rules/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/egress/route", "authority/internal/engine/decide", "authority/internal/engine/storeclock",
 		"shared/rules/nodehealth", "sidecar/internal/cli/workflowgroup", "shared/idempotency", "shared/text/safetext", "authority/store/restorecheck",
-		"shared/text/timetext", "shared/text/usertext", "shared/rules/refusal", "authority/internal/monitor/audit/chain", "sidecar/internal/commandid",
+		"shared/text/timetext", "shared/text/usertext", "shared/rules/refusal", "authority/internal/monitor/audit/chain",
 		"authority/internal/engine/recovery", "authority/internal/engine/restriction", "shared/device", "authority/internal/fleet/inventory",
-		"authority/internal/patternindex", "authority/internal/generic/textlist", "shared/rules/auditaction",
+		"authority/internal/patternindex", "shared/rules/auditaction",
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
-	"github.com/forgeyard/concurrency/sidecar/internal/loanid"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -107,7 +106,7 @@ func (s Stop) isLoan(ctx context.Context, key ownership.Key) bool {
 		return false
 	}
 	h, err := s.FindHold(ctx, key)
-	return err == nil && h.Binding.Detach > 0 && loanid.HasSuffix(h.Job)
+	return err == nil && h.Binding.Detach > 0 && h.Job.IsLoan()
 }
 
 // watchEnds returns a channel for each count of w, which is closed when that falls to 0.

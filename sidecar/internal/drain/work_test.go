@@ -11,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
-	"github.com/forgeyard/concurrency/sidecar/internal/loanid"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -66,7 +65,7 @@ func TestAwait_SkipsOnlyEndlessConnections(t *testing.T) {
 	require.NoError(t, err)
 	board := ownership.Term{Scope: device}
 	detached := node.Binding{Detach: time.Hour}
-	borrower := ownership.Job("session-7" + loanid.NewSuffix("kim"))
+	borrower := ownership.Job("session-7" + ownership.NewLoanSuffix("kim"))
 	loan := node.Held{Term: board, Binding: detached, Job: borrower}
 	controller := newController(lease.FreeAfter)
 	unnamed := node.Held{FreshPolicy: lease.FreeAfter, Term: ownership.Term{Holder: lease.Holder{Kind: lease.HolderController}}}

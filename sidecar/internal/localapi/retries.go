@@ -6,7 +6,6 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	"github.com/forgeyard/concurrency/sidecar/internal/commandid"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -23,7 +22,7 @@ func checkCommandID(id string) error {
 // the request that its retry waits for.
 type acquireCalls struct {
 	mu      sync.Mutex
-	running map[commandid.Key]int
+	running map[node.CommandKey]int
 }
 
 // join counts a call until leave, which calls last if no other call has its command id.
@@ -31,11 +30,11 @@ func (c *acquireCalls) join(uid uint32, id string) (leave func(last func())) {
 	if id == "" {
 		return func(last func()) { last() }
 	}
-	name := commandid.Key{UID: uid, ID: id}
+	name := node.CommandKey{UID: uid, ID: id}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.running == nil {
-		c.running = map[commandid.Key]int{}
+		c.running = map[node.CommandKey]int{}
 	}
 	c.running[name]++
 	return func(last func()) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -54,7 +54,7 @@ func forecastLoss(in Input, l lease.Lease) *Loss {
 	session := in.Sessions[l.Session]
 	pauseEnd := in.Rules.Now.Add(in.Pause)
 	rules := in.Rules
-	rules.Now = timeorder.PickLater(pauseEnd, in.Rules.ForecastEnd(in.Policy, l, session))
+	rules.Now = clock.PickLater(pauseEnd, in.Rules.ForecastEnd(in.Policy, l, session))
 	loss := &Loss{Cause: findLossCause(l, session), Lease: l, EndsAt: rules.Now, DecidedAt: rules.Now, earliestEnd: rules.Now}
 
 	c := settleAlone(in, rules, l)
@@ -63,7 +63,7 @@ func forecastLoss(in Input, l lease.Lease) *Loss {
 	case c.Scope.State == lease.Open:
 		loss.Aftermath = AftermathOpen
 		session.Grace = 0
-		loss.earliestEnd = timeorder.PickLater(pauseEnd, in.Rules.ForecastEnd(in.Policy, l, session))
+		loss.earliestEnd = clock.PickLater(pauseEnd, in.Rules.ForecastEnd(in.Policy, l, session))
 	case isTimed:
 		loss.Aftermath = AftermathTimed
 		loss.DecidedAt = block.ReopensAt
@@ -72,7 +72,7 @@ func forecastLoss(in Input, l lease.Lease) *Loss {
 	default:
 		loss.Aftermath = AftermathBlocked
 		_, reportDue := rules.FindDueReport(c.Scope, c.Unsettled)
-		loss.DecidedAt = timeorder.PickLater(loss.EndsAt, reportDue)
+		loss.DecidedAt = clock.PickLater(loss.EndsAt, reportDue)
 	}
 	return loss
 }
@@ -132,7 +132,7 @@ func (s Scope) cutGrace() {
 	first := s.Jobs[at]
 	for _, o := range first.Obstacles {
 		if o.Loss != nil && o.Loss.Aftermath == AftermathOpen {
-			o.Loss.EndsAt = timeorder.PickEarlier(o.Loss.EndsAt, first.At)
+			o.Loss.EndsAt = clock.PickEarlier(o.Loss.EndsAt, first.At)
 			o.Loss.DecidedAt = o.Loss.EndsAt
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
@@ -45,7 +45,7 @@ func (s Scope) Describe() []Sentence { return describeObstacles(s.Obstacles) }
 func (s Scope) WithoutDistantPlans() Scope {
 	horizon := s.OpensAt()
 	for _, j := range s.Jobs {
-		horizon = timeorder.PickLater(horizon, j.Waiter.WaitUntil)
+		horizon = clock.PickLater(horizon, j.Waiter.WaitUntil)
 	}
 	s.Obstacles = slices.DeleteFunc(slices.Clone(s.Obstacles), func(o Obstacle) bool { return o.From.After(horizon) })
 	return s

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 )
@@ -162,7 +162,7 @@ func (s *simulation) run(requests []*request) {
 		if len(queue)+len(beside) == 0 || len(s.events) == 0 {
 			return
 		}
-		s.now = timeorder.PickLater(s.now, s.events[0].at)
+		s.now = clock.PickLater(s.now, s.events[0].at)
 	}
 }
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 )
 
@@ -39,7 +39,7 @@ func (s Scope) newRequest(j Job) *request {
 	r := &request{waiter: j.Waiter, ask: s.findAsk(j.Waiter), leavesAt: j.Waiter.WaitUntil}
 	r.isParkedElsewhere = s.isParkedElsewhere(j.Waiter)
 	if rejection := j.findRejection(); !rejection.IsZero() {
-		r.leavesAt = timeorder.PickEarlier(r.leavesAt, rejection)
+		r.leavesAt = clock.PickEarlier(r.leavesAt, rejection)
 	}
 	return r
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // maxAdvisedDestinations is how many destinations one sentence names.
@@ -53,5 +53,5 @@ func describeDestinations(effects []effect.Effect) string {
 	for _, d := range GroupByDestination(effects) {
 		names = append(names, d.String())
 	}
-	return textlist.JoinFirst(names, maxAdvisedDestinations, ", ")
+	return safetext.JoinFirst(names, maxAdvisedDestinations, ", ")
 }

@@ -11,10 +11,10 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // deviceScanInterval is the pause between two scans of the devices, and the timeout of one.
@@ -112,7 +112,7 @@ func (s *DeviceScanner) setDownDevices(rows []Device) {
 	next := map[scope.Scope]string{}
 	for _, row := range rows {
 		if row.hasFault {
-			next[row.Scope] = textlist.JoinFirst(row.Nodes, maxNamedNodes, ", ")
+			next[row.Scope] = safetext.JoinFirst(row.Nodes, maxNamedNodes, ", ")
 			s.down.WithLabelValues(row.Scope.String(), next[row.Scope]).Set(1)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // DeviceState says whether a job can get a device, or else why not.
@@ -118,7 +118,7 @@ func (d deviceFacts) deriveIdleState() (DeviceState, string) {
 		return DeviceFrozen, barred.Detail
 	}
 	if d.nodes.areAllSilent(d.device.Scope.Tenant(), d.device.Nodes) {
-		return DeviceUnreachable, "none of its nodes is alive: " + textlist.JoinFirst(d.device.Nodes, maxNamedNodes, ", ")
+		return DeviceUnreachable, "none of its nodes is alive: " + safetext.JoinFirst(d.device.Nodes, maxNamedNodes, ", ")
 	}
 	missed := decide.DescribeMissedReset(d.rules, d.record)
 	if missed != "" && d.policy.ResetHook != lease.NoResetHook {
@@ -132,7 +132,7 @@ func (d deviceFacts) describeSilentResetNodes() string {
 	if !d.nodes.areAllSilent(d.device.Scope.Tenant(), d.resetNodes) {
 		return ""
 	}
-	return "; no node with its hook is alive: " + textlist.JoinFirst(d.resetNodes, maxNamedNodes, ", ")
+	return "; no node with its hook is alive: " + safetext.JoinFirst(d.resetNodes, maxNamedNodes, ", ")
 }
 
 // describeStuckHolder says why a holder does not release the device, if that is more than its work.

@@ -16,11 +16,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
@@ -445,7 +445,7 @@ func formatDelegations(all []lease.Lease) string {
 	for _, d := range all {
 		names = append(names, fmt.Sprintf("%s is delegated to %s", d.Scope, d.Node))
 	}
-	text := textlist.JoinFirst(names, maxNamedDelegations, ", ")
+	text := safetext.JoinFirst(names, maxNamedDelegations, ", ")
 	if len(all) > maxNamedDelegations {
 		text += ": forgeyard leases --holder delegation"
 	}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // maxAdvisedNodes is how many silent nodes one sentence names.
@@ -175,7 +175,7 @@ func (c Closure) describeDataLoss() []string {
 	}
 	if len(c.Silent) > 0 && c.Verdict.pause == 0 && !c.Verdict.isAfterRestore {
 		out = append(out,
-			"These nodes have not reported since the data loss: "+textlist.JoinFirst(c.Silent, maxAdvisedNodes, ", ")+"."+ifReported,
+			"These nodes have not reported since the data loss: "+safetext.JoinFirst(c.Silent, maxAdvisedNodes, ", ")+"."+ifReported,
 			fmt.Sprintf("If a node is gone for good, check what its jobs did. Then excuse it for all scopes: forgeyard nodes remove %s --reason \"<what you checked>\"", c.Silent[0]))
 	}
 	return append(out, "The database may have lost recent freezes of this scope, and ordinals that no node reports again. Set a freeze again before the scope reopens.")

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -96,7 +96,7 @@ func newBusyScope(s *Scope) BusyScope {
 		if len(busy.Jobs) == 0 {
 			busy.oldestWait = w.FirstAskedAt()
 		}
-		busy.oldestWait = timeorder.PickEarlier(busy.oldestWait, w.FirstAskedAt())
+		busy.oldestWait = clock.PickEarlier(busy.oldestWait, w.FirstAskedAt())
 		busy.Jobs = append(busy.Jobs, w)
 	}
 	return busy
@@ -116,7 +116,7 @@ func compareWorstFirst(x, y BusyScope) int {
 
 func (s *Scope) lastGrant() (last time.Time) {
 	for _, h := range s.Held {
-		last = timeorder.PickLater(last, h.Lease.AcquiredAt)
+		last = clock.PickLater(last, h.Lease.AcquiredAt)
 	}
 	return last
 }

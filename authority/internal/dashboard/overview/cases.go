@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -189,7 +189,7 @@ func (b *Board) slowHolderCases() []Case {
 	for _, group := range splitUnlessMany(slow) {
 		c := Case{Kind: SlowHolders, State: Overdue, Scopes: group, Since: b.Now, Waiting: WaitingFor(group)}
 		for _, s := range group {
-			c.Since = timeorder.PickEarlier(c.Since, oldestWaits[s])
+			c.Since = clock.PickEarlier(c.Since, oldestWaits[s])
 		}
 		out = append(out, c)
 	}
@@ -205,7 +205,7 @@ func (b *Board) unhealthyNodeCases() []Case {
 		for _, group := range splitUnlessMany(unwell) {
 			c := Case{Kind: UnwellNodes, State: state, Nodes: group, Since: b.Now}
 			for _, n := range group {
-				c.Since = timeorder.PickEarlier(c.Since, n.unhealthySince(b.Now))
+				c.Since = clock.PickEarlier(c.Since, n.unhealthySince(b.Now))
 			}
 			c.addStalledScopes()
 			out = append(out, c)
@@ -260,7 +260,7 @@ func (b *Board) unknownKeyCases() []Case {
 	}
 	c := Case{Kind: UnknownKeys, State: Blocked, Since: b.Now}
 	for _, k := range b.Keys {
-		c.Since = timeorder.PickEarlier(c.Since, k.BegunAt)
+		c.Since = clock.PickEarlier(c.Since, k.BegunAt)
 	}
 	return []Case{c}
 }

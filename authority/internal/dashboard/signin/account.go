@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/jwtclaims"
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 const (
@@ -140,5 +140,5 @@ func quoteList(values []string) string {
 	for _, v := range values {
 		quoted = append(quoted, fmt.Sprintf("%.100q", v))
 	}
-	return textlist.JoinFirst(quoted, maxListed, ", ")
+	return safetext.JoinFirst(quoted, maxListed, ", ")
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
@@ -39,7 +39,7 @@ func appendNodeChanges(changes []fleetChange, s lease.Session, status nodehealth
 	first, last := s.Registered, s.ExpiresAt
 	for _, gap := range gaps {
 		changes = append(changes, fleetChange{at: gap.start, cutOff: 1}, fleetChange{at: gap.end, cutOff: -1})
-		first = timeorder.PickEarlier(first, gap.start) // a long outage replaces the session
+		first = clock.PickEarlier(first, gap.start) // a long outage replaces the session
 	}
 	return append(changes, fleetChange{at: first, inSession: 1}, fleetChange{at: last, inSession: -1})
 }

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
@@ -136,6 +136,6 @@ func (a *Availability) describeOtherHosts(w waitqueue.Waiter, wanted device.Sele
 		return ""
 	}
 	slices.Sort(hosts)
-	names := textlist.JoinFirst(slices.Compact(hosts), maxNamedHosts, ", ")
+	names := safetext.JoinFirst(slices.Compact(hosts), maxNamedHosts, ", ")
 	return fmt.Sprintf("devices with %s are free on other hosts (%s), and only a job that starts there gets them", wanted, names)
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -64,7 +64,7 @@ func findUnwellNodes(f *facts) (found unwellNodes) {
 	for _, s := range f.Sessions {
 		status := f.assessNode(s)
 		for _, o := range status.Outages {
-			found.lastOutageEnd = timeorder.PickLater(found.lastOutageEnd, o.End)
+			found.lastOutageEnd = clock.PickLater(found.lastOutageEnd, o.End)
 		}
 		isExcused := isNotRenewing(status) && !f.hadTimeToRenew(status)
 		if status.Condition.Unwell() && !isExcused {

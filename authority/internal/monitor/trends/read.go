@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -84,7 +84,7 @@ func (h History) Read(ctx context.Context, now time.Time, q Query) (Report, erro
 			sums = append(sums, sum)
 		}
 	}
-	report := Report{From: s.from, Until: now, CompleteUntil: timeorder.PickEarlier(c.Until, now).UTC()}
+	report := Report{From: s.from, Until: now, CompleteUntil: clock.PickEarlier(c.Until, now).UTC()}
 	if q.ByScope {
 		report.Scopes = groupByScope(sums)
 	} else {
@@ -129,7 +129,7 @@ func (h History) addUnsummed(ctx context.Context, now time.Time, q Query, c *cur
 	for _, rec := range closed {
 		name := rec.Scope.String()
 		if since, isBlocked := c.BlockedSince[name]; isBlocked {
-			t.addBlock(name, since, timeorder.PickEarlier(c.Until, now))
+			t.addBlock(name, since, clock.PickEarlier(c.Until, now))
 		}
 	}
 	return nil

@@ -3,8 +3,8 @@ package trends
 import (
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
@@ -50,9 +50,9 @@ func (t *tally) addEvent(scope string, at time.Time, f store.TrendFigures) {
 // addInterval gives each bucket its part of an interval.
 func (t *tally) addInterval(scope string, from, until time.Time, toFigures func(millis int64) store.TrendFigures) {
 	for _, s := range t.series {
-		at := timeorder.PickLater(from, s.from)
+		at := clock.PickLater(from, s.from)
 		for at.Before(until) {
-			end := timeorder.PickEarlier(at.Truncate(s.width).Add(s.width), until)
+			end := clock.PickEarlier(at.Truncate(s.width).Add(s.width), until)
 			t.addToBucket(s, scope, at, toFigures(end.UnixMilli()-at.UnixMilli()))
 			at = end
 		}

@@ -22,7 +22,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/show"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
-	"github.com/forgeyard/concurrency/sidecar/internal/loanid"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -73,7 +72,7 @@ func isSimpleCommandOf(program, line string) bool {
 func (b borrower) loanSuffix() string {
 	origin, _ := b.flags.from.resolveOrigin(b.app.Process) // newRun has checked it
 	who := []string{fmt.Sprint(os.Getuid()), b.request.holder.String(), b.request.lineage, origin.Link, origin.By}
-	return loanid.NewSuffix(fmt.Sprintf("%q %q %q", who, b.request.scopeNames(), b.request.selectors))
+	return ownership.NewLoanSuffix(fmt.Sprintf("%q %q %q", who, b.request.scopeNames(), b.request.selectors))
 }
 
 // continueLoan returns the run that extends the earlier loan of the same command, or r if there is none. That

@@ -11,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
-	"github.com/forgeyard/concurrency/sidecar/internal/outage"
 )
 
 // judgeConnection takes the error with which the connection has ended.
@@ -83,7 +82,7 @@ func (c *connection) isEndedByLease(err error) bool {
 func (c *connection) isInOutage() bool {
 	return slices.ContainsFunc(c.permit.Leases(), func(lease gate.Permit) bool {
 		t := lease.Term() // before the time, so that a confirmation in between does not hide the outage
-		return outage.Affects(&t, c.f.cfg.Clock.Boot())
+		return t.IsInOutage(c.f.cfg.Clock.Boot())
 	})
 }
 

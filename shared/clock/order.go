@@ -1,4 +1,4 @@
-package timeorder
+package clock
 
 import "time"
 

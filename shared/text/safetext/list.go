@@ -1,4 +1,4 @@
-package textlist
+package safetext
 
 import (
 	"fmt"

@@ -1,2 +1,0 @@
-// Package textlist shortens lists for messages.
-package textlist

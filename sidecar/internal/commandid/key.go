@@ -1,7 +1,0 @@
-package commandid
-
-// Key is the same for a request and all its retries.
-type Key struct {
-	UID uint32
-	ID  string
-}
