@@ -85,7 +85,7 @@ func core() []mutant {
 		{"a request is granted only in its turn (FC-33)", "sidecar/node/sharing.go", " || n.findOccupant(h.request, outer) != nil", "", node + " -run=TestASetTakesItsTurn"},
 		{"a restart keeps the nesting (FC-33)", "sidecar/node/restart.go", "n.restoreNesting(h, records[i])", "", node + " -run=TestTurnsSurviveARestart"},
 		{"a job with the same lineage waits (FC-33)", "sidecar/node/lineage.go", "r.asHeir = true", "", node + " -run=TestFC33_AJobWithTheSameLineage"},
-		{"nested requests do not wait for each other (FC-107)", "sidecar/node/turns.go", "case n.waitsForRequest(occupant, r, holdSet{}):", "case false:", node + " -run=TestFC107_NestedRequests"},
+		{"nested requests do not wait for each other (FC-107)", "sidecar/node/localqueue.go", "case n.waitsForRequest(occupant, r, holdSet{}):", "case false:", node + " -run=TestFC107_NestedRequests"},
 		{"a shared lease has the ordinal of its request (FC-38)", "sidecar/node/sharing.go", "case want.Ordinal != 0 && want.Ordinal != has.Ordinal:", "case false:", node + " -run=TestEachOptionOfANested"},
 		{"a shared lease protects the operation of its request (FC-32)", "sidecar/node/sharing.go", "case want.Operation.Final() && !has.Operation.Final() && !has.Protected:", "case false:", node + " -run=TestEachOptionOfANested"},
 		{"a confined lease is shared only with confined jobs", "sidecar/node/sharing.go", "case has.Confined && !want.Confined:", "case false:", node + " -run=TestEachOptionOfANested"},

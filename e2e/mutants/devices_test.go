@@ -4,7 +4,7 @@ package mutants_test
 func deviceRules() []mutant {
 	const (
 		decide  = "authority/internal/engine/decide/"
-		line    = "authority/internal/fleet/inventory/line.go"
+		line    = "authority/internal/fleet/inventory/queue.go"
 		passing = "authority/internal/fleet/inventory/passing.go"
 		lab     = "./authority/inmemory -run=Device|ByLabel"
 		reloads = "./authority/inmemory -run=TestReplicasWithDifferentInventories"

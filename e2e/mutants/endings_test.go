@@ -9,7 +9,7 @@ func endingGuards() []mutant {
 		forwarder, command = "./sidecar/internal/egress/forward -run=", "./sidecar/cmd/forgeyard -run="
 
 		keptFile, keptFileTests        = "sidecar/internal/storage/storedrelease/storedrelease.go", "./sidecar/internal/storage/storedrelease -run=TestRead_"
-		keptReleases, keptReleaseTests = "sidecar/internal/localapi/keptreleases.go", "./sidecar/internal/localapi -run=TestKeptReleases_"
+		keptReleases, keptReleaseTests = "sidecar/internal/localapi/storedreleases.go", "./sidecar/internal/localapi -run=TestKeptReleases_"
 	)
 	return []mutant{
 		{"an ssh session that its server ends is unknown", forward + "observed.go", " || isEndOfSSH {", " || isEndOfSSH && false {", forwarder + "TestSSH_IsDone"},

@@ -38,7 +38,7 @@ func gatedGuards() []mutant {
 		{"a release waits for the verdict", "sidecar/node/callers.go", "named.request.isGated() &&", "false &&", story("grace-gated-release-waits")},
 		{"release judges by its response", "sidecar/internal/cli/release/release.go", "case last.GetState() == string(ownership.Lost):", `case last.GetState() == "":`, command + " -run=TestRelease_FailsIfASuccessorHasHadTheScope"},
 		{"an effect pauses with its run", "sidecar/internal/cli/effect/effect.go", "hold.ReportPaused = func(int64) {}", "", command + " -run=TestEffect_PausesAndContinuesWithTheRunAroundIt"},
-		{"a step waits for the verdict", "sidecar/node/turns.go", "n.timers.cancel(r.holds[0], waitTimeout)", "", story("grace-gated-step-waits")},
+		{"a step waits for the verdict", "sidecar/node/localqueue.go", "n.timers.cancel(r.holds[0], waitTimeout)", "", story("grace-gated-step-waits")},
 		{"a watcher that has not asked sees no grace", "sidecar/internal/localapi/service.go", "if !r.GetGrace() {", "if false {", "./sidecar/internal/localapi -run=TestWatch_ShowsTheGrace"},
 		{"a write waits only with a grace", "sidecar/gate/refusal.go", "t.GraceUntil != 0 || ", "true || ", gate + " -run=TestAdmitOrDefer"},
 		{"a waiting write ends with its caller", waiting, "final == nil && hasCallerLeft(r)", "false", proxy + " -run=TestWaitingWrite_NeverLeavesAfterAClose"},

@@ -2,7 +2,7 @@ package mutants_test
 
 // unseenScopeRules keep a scope closed that only the lost part of a history has granted.
 func unseenScopeRules() []mutant {
-	const unseen, sweeper = "shared/lease/unseen.go", "authority/internal/replica/sweeper/"
+	const unseen, sweeper = "shared/lease/datalossstate.go", "authority/internal/replica/sweeper/"
 	return []mutant{
 		{"I6: an unseen scope waits for the nodes", "authority/internal/engine/decide/decider.go", "st.closeUnseenScopes(f)", "", storyBreaks("restore-and-unseen-scope", "I6")},
 		{"I6: a tenant is awaited while one of its nodes is", sweeper + "unseen.go", "tenants = append(tenants, w.Tenants...)", "_ = w", storyBreaks("restore-and-unseen-scope", "I6")},
@@ -25,7 +25,7 @@ func unseenScopeRules() []mutant {
 
 // restoreRules keep scopes closed after a restore, although it rewrites no idle one.
 func restoreRules() []mutant {
-	const contract, unseen = "authority/store/replicas.go", "shared/lease/unseen.go"
+	const contract, unseen = "authority/store/replicas.go", "shared/lease/datalossstate.go"
 	return []mutant{
 		{"I6: a restore needs an operator", contract, "isRestore := !st.Failover", "isRestore := false", storyBreaks("restore-forgets-a-new-node", "I6")},
 		{"I6: a timeline that lacks more than a log has is a restore", "authority/internal/engine/recovery/checkin.go", "return w.Log.reachesBackTo(own.Commits)", "return own.Commits >= 0", storyBreaks("failover-that-loses-too-much", "expect")},

@@ -25,7 +25,7 @@ func searched(name string) string { return siteSearch + strings.ReplaceAll(name,
 // siteRules are the rules that sites cannot do without, each with the story that shows why.
 func siteRules() []mutant {
 	return []mutant{
-		{"S3: a site asks after its start", "shared/rules/domain/comeback.go", `r.Unconfirmed = r.Site == e.Site && r.Standby != ""`, "", transcript("s3-queries-after-its-start")},
+		{"S3: a site asks after its start", "shared/rules/domain/rejoin.go", `r.Unconfirmed = r.Site == e.Site && r.Standby != ""`, "", transcript("s3-queries-after-its-start")},
 		{"S4: every start is noticed", "authority/internal/sites/service.go", "if err != nil || (!down && !r.Stale()) {", "if err != nil || !r.Stale() {\ns.cache.SetPresence(s.cache.Presence().CameBack(asked))", transcript("s4-every-start-is-noticed")},
 		{"S3: no renewals before the answer", "shared/rules/domain/map.go", " || (r.Exit == NoExit && !r.Serves(s.Site))", "", transcript("s3-no-renewals-before-the-answer")},
 		{"S2: a generation rises by the other site's word only", "shared/lease/domain.go", "return d.Generation", "return max(d.Generation, f.Generation)", transcript("s2-rises-by-the-other-sites-word")},
@@ -33,7 +33,7 @@ func siteRules() []mutant {
 		// The commit of a handover also notes that no lease is left, so this removes the check of S5 too.
 		{"S5 and S7: own holders first", "shared/rules/domain/handover.go", "case empty && r.Handover.Sealed:", "case true:", transcript("s7-own-holders-first")},
 		{"S5: forgotten holders first", "shared/rules/domain/answer.go", " || e.f.Pausing:", ":", transcript("s5-forgotten-holders-first")},
-		{"S6: a start forgets what was asked", "shared/rules/domain/comeback.go", `r.Nonce, r.Answered = f.Nonce, ""`, `r.Answered = ""`, transcript("s6-a-start-forgets")},
+		{"S6: a start forgets what was asked", "shared/rules/domain/rejoin.go", `r.Nonce, r.Answered = f.Nonce, ""`, `r.Answered = ""`, transcript("s6-a-start-forgets")},
 		{"S6: who answers forgets what was asked", "shared/rules/domain/answer.go", "r.Nonce, r.Answered = e.f.Nonce, question", "r.Answered = question", transcript("s6-who-answers-forgets")},
 		// Both guards: the row does not name its take-over either, by which S15 would reject the response.
 		{"S6: who writes forgets what was asked", "shared/rules/domain/change.go", "r.Nonce = e.f.Nonce\n\tr.Answered", `if r.Last = (Move{}); r.Nonce == "" { r.Nonce = e.f.Nonce }; r.Answered`, transcript("s6-who-writes-forgets")},
@@ -53,8 +53,8 @@ func siteRules() []mutant {
 // furtherSiteRules are about restores, domains inside domains, third sites and changed configurations.
 func furtherSiteRules() []mutant {
 	return []mutant{
-		{"S9: the outside memory is put back", "shared/rules/domain/comeback.go", "e.recoverFromNewerState(lastSeen)", "e.Serial = lastSeen.Serial", transcript("s9-the-restore-marker")},
-		{"S9: without that memory the owner waits for every site", "shared/rules/domain/comeback.go", "(r.Blind || blind)", "r.Blind", transcript("s9-restored-without-a-marker")},
+		{"S9: the outside memory is put back", "shared/rules/domain/rejoin.go", "e.recoverFromNewerState(lastSeen)", "e.Serial = lastSeen.Serial", transcript("s9-the-restore-marker")},
+		{"S9: without that memory the owner waits for every site", "shared/rules/domain/rejoin.go", "(r.Blind || blind)", "r.Blind", transcript("s9-restored-without-a-marker")},
 		{"S8: a longer ttl is told to the standby first", "shared/lease/domain.go", "ok && silence > standby.Told", "ok && false", transcript("s8-a-longer-ttl-is-told-first")},
 		{"S10: scopes are closed until somebody has looked", "shared/rules/domain/takeover.go", "r.Unseen = g\n", "\n", transcript("s10-closed-until-an-operator-has-checked")},
 		{"S1: a new domain is split off before anything is learnt", "shared/rules/domain/learn.go", "e.recordPeerAndNewDomains(a)\n\tfor _, d := range a.Domains {", "for _, d := range a.Domains {\nbefore, one := e.before, a\ne.before, one.Domains = e.State, []Entry{d}\ne.recordPeerAndNewDomains(one)\ne.before = before", searched("a domain inside a domain, restored")},

@@ -13,7 +13,7 @@
 //	requests.go, queue.go       a request is sent, and waits in the authority's queue
 //	refusals.go                 or is refused
 //	formerrequests.go           a request of the previous process waits for its caller
-//	sharing.go, turns.go        a request inside a hold shares its lease, one request at a time
+//	sharing.go, localqueue.go        a request inside a hold shares its lease, one request at a time
 //	lineage.go                  a request waits for another job of its lineage
 //	claims.go                   a grant is stored and claimed, and its gate opens
 //	session.go, heartbeat.go    the session is registered and renewed
