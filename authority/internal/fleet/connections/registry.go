@@ -49,7 +49,7 @@ type Report struct {
 	// Complete: the node knows of every effect since its first lease, and Effects has all that were asked for.
 	Complete bool
 	// IsCut says that another replica has left out the older effects.
-	IsCut bool
+	IsCut bool `json:"IsCut"`
 }
 
 // Hold is a sidecar's view of one lease.
