@@ -50,14 +50,14 @@ type Config struct {
 	Site           SiteConfig         `config:"site"`             // this authority as one of several sites, the same on all replicas
 	Timing         TimingConfig       `config:"timing"`           // timeouts and intervals
 	Policy         policy.Config      `config:"policy"`           // rules for scopes and for idempotency keys
-	People         PeopleConfig       `config:"people"`           // users of the operator API and their roles
+	Operators      OperatorsConfig    `config:"people"`           // users of the operator API and their roles
 	Nodes          []access.NodeGrant `config:"nodes"`            // scopes that nodes may acquire. A node that no entry matches is limited to its tenants only
 	Join           []join.Rule        `config:"join"`             // rules by which pods and CI jobs join with an identity token
 	RolesFile      string             `config:"roles_file"`       // YAML file with more entries under `people` and `nodes`
 	Quotas         quota.Config       `config:"quotas"`           // quotas and rate limits. The last rule that matches decides
 	Devices        []inventory.Entry  `config:"devices"`          // inventory from which jobs get any free device by its labels
 	Webhooks       []webhook.Entry    `config:"webhooks"`         // HTTP receivers of events, such as a blocked scope; the same on all replicas
-	Retention      KeepConfig         `config:"retention"`        // how long records are kept
+	Retention      RetentionConfig    `config:"retention"`        // how long records are kept
 	Dashboard      DashboardConfig    `config:"dashboard"`        // web pages on `listen.people`
 	Doctor         DoctorConfig       `config:"doctor"`           // thresholds of the health checks
 	Tracing        otlp.Config        `config:"tracing"`          // export of spans over OTLP/HTTP
@@ -69,7 +69,7 @@ type Config struct {
 type StoreConfig struct {
 	Kind       string `config:"kind"`        // kind of database; one of: sqlite, postgres
 	Path       string `config:"path"`        // database file, required for SQLite
-	MemoryPath string `config:"memory_path"` // restore marker file, never restored with the database. Required, except on Postgres under the systemd unit or in the image. For SQLite, in another directory than `store.path`
+	MarkerPath string `config:"memory_path"` // restore marker file, never restored with the database. Required, except on Postgres under the systemd unit or in the image. For SQLite, in another directory than `store.path`
 	URL        string `config:"url"`         // connection URL, required for Postgres. It is never printed
 	ListenURL  string `config:"listen_url"`  // Postgres URL that bypasses a pooler, for notifications between replicas; default: `store.url`
 	MaxConns   int    `config:"max_conns"`   // maximum number of connections to Postgres, at least 2
@@ -78,9 +78,9 @@ type StoreConfig struct {
 
 // ListenConfig holds one address for each kind of caller.
 type ListenConfig struct {
-	Nodes  string `config:"nodes"`  // host:port for sidecars, with mutual TLS
-	People string `config:"people"` // host:port of the operator API and the dashboard, with TLS
-	Ops    string `config:"ops"`    // host:port for health checks and metrics, without TLS or authentication
+	Nodes       string `config:"nodes"`  // host:port for sidecars, with mutual TLS
+	OperatorAPI string `config:"people"` // host:port of the operator API and the dashboard, with TLS
+	Ops         string `config:"ops"`    // host:port for health checks and metrics, without TLS or authentication
 }
 
 // TLSConfig names PEM files.
@@ -102,15 +102,15 @@ type SigningConfig struct {
 // TimingConfig holds the figures of DESIGN 4 that are the authority's.
 type TimingConfig = replica.Timing
 
-// PeopleConfig lists the users of the operator API.
-type PeopleConfig struct {
+// OperatorsConfig lists the users of the operator API.
+type OperatorsConfig struct {
 	Tokens []access.Token  `config:"tokens"` // bearer tokens
 	Users  []access.Member `config:"users"`  // users of the identity provider
 	Groups []access.Member `config:"groups"` // groups of the identity provider
 }
 
-// KeepConfig is the retention: it says how long rows are kept.
-type KeepConfig = replica.Retention
+// RetentionConfig is the retention: it says how long rows are kept.
+type RetentionConfig = replica.Retention
 
 // LogConfig says what is logged and how.
 type LogConfig struct {
@@ -122,7 +122,7 @@ type LogConfig struct {
 func DefaultConfig() Config {
 	return Config{
 		Store:     StoreConfig{Kind: StoreSQLite, MaxConns: 8},
-		Listen:    ListenConfig{Nodes: "127.0.0.1:7400", People: "127.0.0.1:7401", Ops: "127.0.0.1:7402"},
+		Listen:    ListenConfig{Nodes: "127.0.0.1:7400", OperatorAPI: "127.0.0.1:7401", Ops: "127.0.0.1:7402"},
 		TLS:       TLSConfig{TrustDomain: identity.DefaultTrustDomain, NodeLife: 30 * 24 * time.Hour},
 		Signing:   SigningConfig{Life: time.Hour},
 		Site:      SiteConfig{DownFor: sites.DefaultDownFor},
@@ -144,13 +144,13 @@ func (c Config) FindPolicy(s scope.Scope) policy.Found {
 
 // roles are the rights of users and nodes. The file that roles_file names has this form.
 type roles struct {
-	People access.Directory   `config:"people"`
-	Nodes  []access.NodeGrant `config:"nodes"`
+	Operators access.Directory   `config:"people"`
+	Nodes     []access.NodeGrant `config:"nodes"`
 }
 
 // configuredRoles returns the entries of the configuration itself.
 func (c Config) configuredRoles() roles {
-	return roles{People: access.Directory{Tokens: c.People.Tokens, Users: c.People.Users, Groups: c.People.Groups}, Nodes: c.Nodes}
+	return roles{Operators: access.Directory{Tokens: c.Operators.Tokens, Users: c.Operators.Users, Groups: c.Operators.Groups}, Nodes: c.Nodes}
 }
 
 // readRoles returns the entries of the configuration and those of roles_file. It adds the
@@ -167,14 +167,14 @@ func (c Config) readRoles(p *conffile.Problems) roles {
 	more.validate(p, source+": ")
 	all = roles{
 		Nodes: slices.Concat(all.Nodes, more.Nodes),
-		People: access.Directory{
-			Tokens: slices.Concat(all.People.Tokens, more.People.Tokens),
-			Users:  slices.Concat(all.People.Users, more.People.Users),
-			Groups: slices.Concat(all.People.Groups, more.People.Groups),
+		Operators: access.Directory{
+			Tokens: slices.Concat(all.Operators.Tokens, more.Operators.Tokens),
+			Users:  slices.Concat(all.Operators.Users, more.Operators.Users),
+			Groups: slices.Concat(all.Operators.Groups, more.Operators.Groups),
 		},
 	}
 	if p.Err() == nil {
-		for _, twice := range all.People.Problems() { // each file is valid by itself, so a token is in both
+		for _, twice := range all.Operators.Problems() { // each file is valid by itself, so a token is in both
 			p.Add(source, errors.New(twice.Text))
 		}
 	}
@@ -196,7 +196,7 @@ func readRolesFile(path string) (r roles, err error) {
 }
 
 func (r roles) validate(p *conffile.Problems, prefix string) {
-	addProblems(p, prefix+"people.", r.People.Problems())
+	addProblems(p, prefix+"people.", r.Operators.Problems())
 	addProblems(p, prefix, access.NodeProblems(r.Nodes))
 }
 

@@ -67,7 +67,7 @@ func NewDev(dir string, tenants []string, cfg *Config) (*Dev, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.People.Tokens = append(cfg.People.Tokens, setup.TokenEntry("dev-admin", admin, access.Roles()...))
+	cfg.Operators.Tokens = append(cfg.Operators.Tokens, setup.TokenEntry("dev-admin", admin, access.Roles()...))
 	return d, nil
 }
 
@@ -100,7 +100,7 @@ func checkTenants(tenants []string) error {
 }
 
 func (l ListenConfig) checkLoopbackOnly() error {
-	for path, addr := range map[string]string{"listen.nodes": l.Nodes, "listen.people": l.People, "listen.ops": l.Ops} {
+	for path, addr := range map[string]string{"listen.nodes": l.Nodes, "listen.people": l.OperatorAPI, "listen.ops": l.Ops} {
 		host, _, err := net.SplitHostPort(addr)
 		if err != nil {
 			return fmt.Errorf("%s: %q: must be host:port", path, addr)
@@ -147,7 +147,7 @@ func CompleteDev(dir string, cfg *Config) error {
 func (d *Dev) configureStore(cfg *Config) error {
 	for _, set := range []struct{ field, value, none string }{
 		{"store.kind", cfg.Store.Kind, StoreSQLite}, {"store.url", cfg.Store.URL, ""},
-		{"store.path", cfg.Store.Path, ""}, {"store.memory_path", cfg.Store.MemoryPath, ""},
+		{"store.path", cfg.Store.Path, ""}, {"store.memory_path", cfg.Store.MarkerPath, ""},
 	} {
 		if set.value != set.none {
 			return fmt.Errorf("%s: must not be set to anything else for a dev authority, which keeps its records in SQLite under --data-dir; for another store there is `forgeyard-authority serve`", set.field)
@@ -156,7 +156,7 @@ func (d *Dev) configureStore(cfg *Config) error {
 	cfg.Store = StoreConfig{
 		Kind:       StoreSQLite,
 		Path:       d.pathInDir("store", "authority.db"),
-		MemoryPath: d.pathInDir("memory", "outside.db"),
+		MarkerPath: d.pathInDir("memory", "outside.db"),
 		MaxConns:   cfg.Store.MaxConns,
 	}
 	return nil
@@ -214,7 +214,7 @@ func (d *Dev) readOrCreateSecret(path, fresh string) (string, error) {
 func (d *Dev) Announce(at Addresses) error {
 	r := defaultpath.DevAuthority{
 		Nodes:          at.Nodes,
-		People:         at.People,
+		OperatorAPI:    at.OperatorAPI,
 		Ops:            at.Ops,
 		CA:             d.pathInDir("pki", "ca.pem"),
 		Tenants:        d.tenants,
@@ -223,7 +223,7 @@ func (d *Dev) Announce(at Addresses) error {
 		AdminTokenFile: d.AdminTokenFile(),
 		OperatorConfig: d.OperatorConfig(),
 	}
-	text, err := setup.OperatorFile(r.People, r.CA, r.AdminTokenFile)
+	text, err := setup.OperatorFile(r.OperatorAPI, r.CA, r.AdminTokenFile)
 	if err != nil {
 		return err
 	}
@@ -290,7 +290,7 @@ type devAddresses struct {
 }
 
 // fieldPointers returns the addresses for sidecars, operators and metrics, to be changed.
-func (a *Addresses) fieldPointers() []*string { return []*string{&a.Nodes, &a.People, &a.Ops} }
+func (a *Addresses) fieldPointers() []*string { return []*string{&a.Nodes, &a.OperatorAPI, &a.Ops} }
 
 // Former returns the addresses of earlier starts for Prefer, so that sidecars and operators
 // find the authority after a restart. Call it before Announce. An address that a flag

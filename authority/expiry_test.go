@@ -85,7 +85,7 @@ func (s *testSite) reloadUntilMetric(line string) (metrics string) {
 
 // requireServed connects to both listeners, by a name and by an address.
 func (s *testSite) requireServed(want tls.Certificate) {
-	for _, address := range []string{s.at.Nodes, s.at.People} {
+	for _, address := range []string{s.at.Nodes, s.at.OperatorAPI} {
 		for _, host := range []string{"localhost", "127.0.0.1"} {
 			eventually(s.t, func(t require.TestingT) {
 				conn, err := tls.Dial("tcp", address, identity.ClientTLS(nil, s.tls.RootCAs, host))

@@ -15,7 +15,7 @@ func TestANewPortSaysWhatToDoWithSidecars(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer taken.Close()
-	cfg := ListenConfig{Nodes: "127.0.0.1:0", People: "127.0.0.1:0", Ops: "127.0.0.1:0"}
+	cfg := ListenConfig{Nodes: "127.0.0.1:0", OperatorAPI: "127.0.0.1:0", Ops: "127.0.0.1:0"}
 	core, logs := observer.New(zap.WarnLevel)
 	l, err := openListeners(cfg, []Addresses{{Nodes: taken.Addr().String()}}, zap.New(core))
 	require.NoError(t, err)

@@ -16,7 +16,7 @@ func TestValidate_RequiresARestoreMarkerOnPostgres(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("STATE_DIRECTORY", c.stateDirectory)
-			s := StoreConfig{Kind: StorePostgres, URL: "postgres://db/forgeyard", MaxConns: 2, MemoryPath: c.key}
+			s := StoreConfig{Kind: StorePostgres, URL: "postgres://db/forgeyard", MaxConns: 2, MarkerPath: c.key}
 			var problems conffile.Problems
 			s.validate(&problems)
 			require.Equal(t, c.want, s.configuredMarkerPath())

@@ -33,7 +33,7 @@ func TestMoveStore_IsNamedWhenPostgresIsEmpty(t *testing.T) {
 	require.ErrorContains(t, MoveStore(t.Context(), s.cfg, file, io.Discard), "store.kind")
 
 	s.useEmptyStore(StorePostgres)
-	s.cfg.Store.MemoryPath = filepath.Join(filepath.Dir(s.cfg.Store.MemoryPath), setup.PostgresMarkerFile)
+	s.cfg.Store.MarkerPath = filepath.Join(filepath.Dir(s.cfg.Store.MarkerPath), setup.PostgresMarkerFile)
 	_, err := openStore(t.Context(), s.cfg, clock.System())
 	require.ErrorContains(t, err, "forgeyard-authority migrate -c FILE --from")
 	require.NoError(t, MoveStore(t.Context(), s.cfg, file, io.Discard))

@@ -110,8 +110,8 @@ func TestOnlyAKnownSiteMaySendALongQuestion(t *testing.T) {
 		require.NoError(t, err)
 		to, err := west.newSiteTransport()
 		require.NoError(t, err)
-		q := sites.Letter{ID: strings.Repeat("x", size), Credentials: link.Credentials(), Message: domain.Message{From: "east", To: "west", Founder: "east"}}
-		_, err = link.Ask(east.admin, domain.Peer{Name: "west", Address: "https://" + west.at.People, Credentials: to.Credentials()}, q)
+		q := sites.Message{ID: strings.Repeat("x", size), Credentials: link.Credentials(), Message: domain.Message{From: "east", To: "west", Founder: "east"}}
+		_, err = link.Ask(east.admin, domain.Peer{Name: "west", Address: "https://" + west.at.OperatorAPI, Credentials: to.Credentials()}, q)
 		return err
 	}
 	impostor := newTestSite(t, StoreSQLite, "east").start()
@@ -192,7 +192,7 @@ func TestSitesAddSaysWhatIsWrongWithACertificate(t *testing.T) {
 	code := west.start().introduction().GetCode()
 	refused := func(hosts setup.Hosts, want string) {
 		require.NoError(t, setup.WriteServer(company, hosts, time.Now(), time.Hour, west.cfg.TLS.Certificate, west.cfg.TLS.Key))
-		in := &pb.MeetSiteRequest{Name: "west", Address: west.start().at.People, Code: code}
+		in := &pb.MeetSiteRequest{Name: "west", Address: west.start().at.OperatorAPI, Code: code}
 		eventually(t, func(t require.TestingT) {
 			_, err := east.AddSite(east.admin, in)
 			require.ErrorContains(t, err, want)
@@ -207,7 +207,7 @@ func TestSitesAddSaysWhatIsWrongWithACertificate(t *testing.T) {
 	east.cfg.Site.CAFile = filepath.Join(roots, "ca.pem")
 	east.start()
 	eventually(t, func(t require.TestingT) {
-		_, err := east.AddSite(east.admin, &pb.MeetSiteRequest{Name: "west", Address: west.at.People, Code: code})
+		_, err := east.AddSite(east.admin, &pb.MeetSiteRequest{Name: "west", Address: west.at.OperatorAPI, Code: code})
 		require.NoError(t, err)
 	})
 }

@@ -76,7 +76,7 @@ func TestFreezesDrainsAndOrdinalsGoAlongOnEachStore(t *testing.T) {
 		east.start().awaitServing()
 		if kind == StorePostgres { // both ask, and may unpack at once
 			second := &testSite{t: t, cfg: west.cfg, admin: west.admin}
-			second.cfg.Store.MemoryPath = filepath.Join(newDirInMemory(t), "memory.json")
+			second.cfg.Store.MarkerPath = filepath.Join(newDirInMemory(t), "memory.json")
 			second.start()
 		}
 		hour := durationpb.New(time.Hour)

@@ -70,7 +70,7 @@ func newTestSite(t *testing.T, kind, name string) *testSite {
 	require.NoError(t, setup.Make(o))
 	s := &testSite{t: t, cfg: DefaultConfig()}
 	require.NoError(t, conffile.Load(&s.cfg, conffile.Sources{Path: o.In(setup.ConfigFile)}))
-	s.cfg.Listen = ListenConfig{Nodes: "127.0.0.1:0", People: "127.0.0.1:0", Ops: "127.0.0.1:0"}
+	s.cfg.Listen = ListenConfig{Nodes: "127.0.0.1:0", OperatorAPI: "127.0.0.1:0", Ops: "127.0.0.1:0"}
 	// Sites then talk every 5 s. With much faster sweeps, the idle sites of a few tests fill a core under -race.
 	s.cfg.Timing.Sweep = 500 * time.Millisecond
 	require.NoError(t, Migrate(t.Context(), s.cfg, io.Discard))
@@ -109,7 +109,7 @@ func (s *testSite) start() *testSite {
 	pool, err := identity.LoadPool(s.cfg.TLS.CA)
 	require.NoError(s.t, err)
 	s.tls = identity.ClientTLS(nil, pool, "localhost")
-	conn, err := grpc.NewClient(s.at.People, grpc.WithTransportCredentials(credentials.NewTLS(s.tls)))
+	conn, err := grpc.NewClient(s.at.OperatorAPI, grpc.WithTransportCredentials(credentials.NewTLS(s.tls)))
 	require.NoError(s.t, err)
 	s.Authority = a
 	s.logs = logs
@@ -147,7 +147,7 @@ func (s *testSite) sites(t require.TestingT) *pb.ListSitesResponse {
 }
 
 func (s *testSite) introduction() *pb.MeetSiteRequest {
-	return &pb.MeetSiteRequest{Name: s.cfg.Site.Name, Address: s.at.People, Code: s.sites(s.t).GetCode()}
+	return &pb.MeetSiteRequest{Name: s.cfg.Site.Name, Address: s.at.OperatorAPI, Code: s.sites(s.t).GetCode()}
 }
 
 func (s *testSite) add(other *testSite) {
@@ -194,7 +194,7 @@ func (s *testSite) awaitServing() {
 
 // call is a request without a token.
 func (s *testSite) call(t require.TestingT, method, path, body string) (int, string) {
-	r, err := http.NewRequestWithContext(s.t.Context(), method, "https://"+s.at.People+path, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(s.t.Context(), method, "https://"+s.at.OperatorAPI+path, strings.NewReader(body))
 	require.NoError(t, err)
 	transport := &http.Transport{TLSClientConfig: s.tls.Clone(), ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()

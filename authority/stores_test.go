@@ -101,9 +101,9 @@ func TestTheStoreOfAnotherAuthorityIsRefusedEvenByRecover(t *testing.T) {
 func TestAnotherKindOfStoreIsRefusedAlthoughItsMarkerHasAnotherName(t *testing.T) {
 	t.Parallel()
 	s := newTestSite(t, StoreSQLite, "").start()
-	id, marker := s.authorityID(), s.cfg.Store.MemoryPath
+	id, marker := s.authorityID(), s.cfg.Store.MarkerPath
 	s.stop()
-	s.cfg.Store.MemoryPath = filepath.Join(filepath.Dir(marker), setup.PostgresMarkerFile)
+	s.cfg.Store.MarkerPath = filepath.Join(filepath.Dir(marker), setup.PostgresMarkerFile)
 	s.useEmptyStore(StorePostgres)
 	require.True(t, s.startRefused().Empty)
 	_, err := Recover(t.Context(), s.cfg, "moved to Postgres", zap.NewNop())

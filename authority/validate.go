@@ -67,12 +67,12 @@ func (s StoreConfig) validate(p *conffile.Problems) {
 		if s.Path == "" {
 			p.Addf("store.path", "\"\": must name the file of the embedded store")
 		}
-		if s.MemoryPath == "" {
+		if s.MarkerPath == "" {
 			p.Addf("store.memory_path", "\"\": must name the restore marker file, in another directory than store.path")
 			return
 		}
-		if filepath.Dir(s.Path) == filepath.Dir(s.MemoryPath) {
-			p.Addf("store.memory_path", "%q: must lie in another directory than store.path %q, so that one copy or restore does not take both", s.MemoryPath, s.Path)
+		if filepath.Dir(s.Path) == filepath.Dir(s.MarkerPath) {
+			p.Addf("store.memory_path", "%q: must lie in another directory than store.path %q, so that one copy or restore does not take both", s.MarkerPath, s.Path)
 		}
 	case StorePostgres:
 		if s.URL == "" {
@@ -92,7 +92,7 @@ func (s StoreConfig) validate(p *conffile.Problems) {
 
 func (l ListenConfig) validate(p *conffile.Problems) {
 	for _, a := range []struct{ path, addr string }{
-		{"listen.nodes", l.Nodes}, {"listen.people", l.People}, {"listen.ops", l.Ops},
+		{"listen.nodes", l.Nodes}, {"listen.people", l.OperatorAPI}, {"listen.ops", l.Ops},
 	} {
 		if _, _, err := net.SplitHostPort(a.addr); err != nil {
 			p.Addf(a.path, "%q: must be host:port", a.addr)
@@ -184,7 +184,7 @@ func (c Config) CheckFiles(now time.Time) error {
 // checkFiles follows the first start: only that one makes folders.
 func (s StoreConfig) checkFiles(p *conffile.Problems) {
 	p.Add("store.path", conffile.CheckFolder(filepath.Dir(s.Path)))
-	markerDir := filepath.Dir(s.MemoryPath)
+	markerDir := filepath.Dir(s.MarkerPath)
 	if _, err := os.Stat(s.Path); err == nil {
 		if _, err := os.Stat(markerDir); errors.Is(err, fs.ErrNotExist) {
 			p.Addf("store.memory_path", "%s does not exist, although the database does: is a disk not mounted?", markerDir)
@@ -280,7 +280,7 @@ func (r roles) findIneffective(p *conffile.Problems, prefix string) {
 			rulecheck.FindUnmatchable(p, fmt.Sprintf("%s.grants[%d].scopes", path, i), g.Scopes)
 		}
 	}
-	for i, t := range r.People.Tokens {
+	for i, t := range r.Operators.Tokens {
 		at := fmt.Sprintf("%speople.tokens[%d]", prefix, i)
 		findInGrants(at, t.Grants)
 		for _, tenant := range t.Tenants {
@@ -289,10 +289,10 @@ func (r roles) findIneffective(p *conffile.Problems, prefix string) {
 			}
 		}
 	}
-	for i, m := range r.People.Users {
+	for i, m := range r.Operators.Users {
 		findInGrants(fmt.Sprintf("%speople.users[%d]", prefix, i), m.Grants)
 	}
-	for i, m := range r.People.Groups {
+	for i, m := range r.Operators.Groups {
 		findInGrants(fmt.Sprintf("%speople.groups[%d]", prefix, i), m.Grants)
 	}
 	for i, g := range r.Nodes {

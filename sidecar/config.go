@@ -55,13 +55,13 @@ type Config struct {
 
 // AuthorityConfig says where the authority is and how this node proves itself.
 type AuthorityConfig struct {
-	Addresses       []string `config:"addresses"`        // host:port of `listen.nodes` of each replica, tried in random order; required
-	PeopleAddress   string   `config:"people_address"`   // host:port of the operator API, required for enrolment. If its host is in `authority.addresses`, the others are tried at this port too
-	Site            string   `config:"site"`             // name of the only site to connect to; default: any
-	CAFile          string   `config:"ca_file"`          // PEM file that verifies the authority; required
-	JoinTokenFile   string   `config:"join_token_file"`  // file with a join token, or the identity token of a pod or CI job, required for enrolment
-	CertificateFile string   `config:"certificate_file"` // certificate of this node as PEM, instead of enrolment. It is read for each connection
-	KeyFile         string   `config:"key_file"`         // private key of `authority.certificate_file`
+	Addresses          []string `config:"addresses"`        // host:port of `listen.nodes` of each replica, tried in random order; required
+	OperatorAPIAddress string   `config:"people_address"`   // host:port of the operator API, required for enrolment. If its host is in `authority.addresses`, the others are tried at this port too
+	Site               string   `config:"site"`             // name of the only site to connect to; default: any
+	CAFile             string   `config:"ca_file"`          // PEM file that verifies the authority; required
+	JoinTokenFile      string   `config:"join_token_file"`  // file with a join token, or the identity token of a pod or CI job, required for enrolment
+	CertificateFile    string   `config:"certificate_file"` // certificate of this node as PEM, instead of enrolment. It is read for each connection
+	KeyFile            string   `config:"key_file"`         // private key of `authority.certificate_file`
 }
 
 // SessionConfig is the budget of DESIGN 4.6; the lock delay is the authority's.
@@ -210,8 +210,8 @@ func (a AuthorityConfig) validate(p *conffile.Problems) {
 	switch given := a.CertificateFile != ""; {
 	case given != (a.KeyFile != ""):
 		p.Addf("authority.certificate_file", "%q and key_file %q: both or none", a.CertificateFile, a.KeyFile)
-	case !given && (a.JoinTokenFile == "" || a.PeopleAddress == ""):
-		p.Addf("authority.join_token_file", "%q with people_address %q: without a certificate both are needed to enrol", a.JoinTokenFile, a.PeopleAddress)
+	case !given && (a.JoinTokenFile == "" || a.OperatorAPIAddress == ""):
+		p.Addf("authority.join_token_file", "%q with people_address %q: without a certificate both are needed to enrol", a.JoinTokenFile, a.OperatorAPIAddress)
 	}
 }
 

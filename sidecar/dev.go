@@ -40,7 +40,7 @@ func Dev(o DevOptions, cfg *Config) (defaultpath.DevAuthority, error) {
 	if socket := cfg.Socket(); len(socket) > defaultpath.MaxSocketPath {
 		return a, cmdline.Usagef("--data-dir %q: is too long for the socket in it, which must have at most %d characters: name a shorter directory", cfg.DataDir, defaultpath.MaxSocketPath)
 	}
-	cfg.Authority = AuthorityConfig{Addresses: []string{a.Nodes}, PeopleAddress: a.People, CAFile: a.CA, JoinTokenFile: a.JoinTokenFile}
+	cfg.Authority = AuthorityConfig{Addresses: []string{a.Nodes}, OperatorAPIAddress: a.OperatorAPI, CAFile: a.CA, JoinTokenFile: a.JoinTokenFile}
 	cfg.Node = cmp.Or(o.Node, cfg.Node, defaultDevNodeName(cfg.DataDir))
 	return a, nil
 }

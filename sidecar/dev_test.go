@@ -23,7 +23,7 @@ func devAuthority(t *testing.T) string {
 	t.Cleanup(func() { l.Close() })
 	write(t, filepath.Join(dir, defaultpath.ReadyFile), defaultpath.DevAuthority{
 		Nodes:         "127.0.0.1:1",
-		People:        "127.0.0.1:2",
+		OperatorAPI:   "127.0.0.1:2",
 		Ops:           l.Addr().String(),
 		CA:            "/ca.pem",
 		JoinTokenFile: "/join.token",

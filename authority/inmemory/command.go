@@ -15,5 +15,5 @@ func DecodeCommand(encoded []byte) (Command, error) { return nodeapi.DecodeComma
 
 // EvidenceMessage returns the message with which the real authority responds to a node's query for evidence.
 func (r *Replica) EvidenceMessage(ctx context.Context, caller Caller, scope string) (*nodeapi.Evidence, error) {
-	return nodeapi.ReadEvidence(ctx, r.Nodes, r.People, caller, scope)
+	return nodeapi.ReadEvidence(ctx, r.Nodes, r.Operators, caller, scope)
 }

@@ -32,7 +32,7 @@ type Config struct {
 	// Outside is the restore marker, or nil. Pass the same one when the replica restarts.
 	Outside *memory.Outside
 	// Restrictions is the file beside that marker, or nil. Only a replica with Recovers uses it.
-	Restrictions *RestrictionMemory
+	Restrictions *RestrictionMarker
 	// Hook suspends or fails the calls of the database. If it is nil, they run straight through.
 	Hook memory.Hook
 	// Scheduler suspends a call that waits for another one or for a retry. If it is nil, no call waits.
@@ -54,7 +54,7 @@ type Config struct {
 	Site string
 	Link Link
 	// Domains is the restore marker of the domains, or nil. Pass the same one when the replica restarts.
-	Domains *DomainMemory
+	Domains *DomainMarker
 }
 
 func (c Config) withDefaults() Config {

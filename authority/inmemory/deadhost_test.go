@@ -59,12 +59,12 @@ func TestDeadHost_ClosesAnIdleDeviceUntilItsReset(t *testing.T) {
 	l.requireState(operator.DeviceFree)
 	l.passSeconds(10, l.runner)
 	require.Equal(t, lease.Queued, l.runner.acquireDevices("job", time.Hour, "b").Code)
-	faults, err := l.runner.at.People.ListDeviceFaults(t.Context())
+	faults, err := l.runner.at.Operators.ListDeviceFaults(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []string{"host"}, faults[0].Nodes)
 
 	l.passSeconds(400, l.runner)
-	blocked, err := l.runner.at.People.Blocked(t.Context(), admin(), "", page.Request{})
+	blocked, err := l.runner.at.Operators.Blocked(t.Context(), admin(), "", page.Request{})
 	require.NoError(t, err)
 	require.Equal(t, operator.StepRepairDevice, blocked.Rows[0].Verdict.Step, "it needs no reopening")
 	require.Empty(t, l.runner.set().Waiters[0].Parked)
@@ -124,7 +124,7 @@ func TestDeadHost_QuarantinesNoDeviceThatWasInUse(t *testing.T) {
 
 func TestDeadHost_LeavesAReservedOrDrainedDeviceAlone(t *testing.T) {
 	t.Parallel()
-	for want, r := range map[operator.DeviceState]inmemory.Promise{
+	for want, r := range map[operator.DeviceState]inmemory.ReservationRequest{
 		operator.DeviceReserved: {Kind: reservation.Units, Units: 1, For: time.Hour},
 		operator.DeviceDrained:  {Kind: reservation.Drain, Cause: reservation.Maintenance},
 	} {
@@ -132,7 +132,7 @@ func TestDeadHost_LeavesAReservedOrDrainedDeviceAlone(t *testing.T) {
 		r.CommandID = l.runner.at.NewID()
 		r.On = "acme/device:b1"
 		r.Why = "demo"
-		_, _, err := l.runner.at.People.CreateReservation(t.Context(), admin(), r)
+		_, _, err := l.runner.at.Operators.CreateReservation(t.Context(), admin(), r)
 		require.NoError(t, err)
 		l.passSeconds(60, l.runner)
 		l.requireState(want)

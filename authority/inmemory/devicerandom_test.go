@@ -105,15 +105,15 @@ func (l *randomLab) endOldestOtherJob(s session, except *program) {
 
 // beginOutage drains or reserves a device. The reservation of a held device is refused.
 func (l *randomLab) beginOutage(name string) {
-	r := inmemory.Promise{Kind: reservation.Drain, Cause: reservation.Maintenance}
+	r := inmemory.ReservationRequest{Kind: reservation.Drain, Cause: reservation.Maintenance}
 	if l.dice.IntN(2) == 0 {
-		r = inmemory.Promise{Kind: reservation.Units, Units: 1, For: time.Hour}
+		r = inmemory.ReservationRequest{Kind: reservation.Units, Units: 1, For: time.Hour}
 	}
 	at := l.pickHost().at
 	r.CommandID = at.NewID()
 	r.On = "acme/device:" + name
 	r.Why = "repair"
-	a, _, err := at.People.CreateReservation(l.t.Context(), inmemory.Admin("sre"), r)
+	a, _, err := at.Operators.CreateReservation(l.t.Context(), inmemory.Admin("sre"), r)
 	require.NoError(l.t, err)
 	if a.Code != lease.Rejected {
 		l.outages[name] = a.Reservation.ID
@@ -123,7 +123,7 @@ func (l *randomLab) beginOutage(name string) {
 func (l *randomLab) endOutages() {
 	for _, name := range slices.Sorted(maps.Keys(l.outages)) {
 		at := l.pickHost().at
-		_, _, err := at.People.ReleaseReservation(l.t.Context(), inmemory.Admin("sre"), at.NewID(), l.outages[name], "repaired")
+		_, _, err := at.Operators.ReleaseReservation(l.t.Context(), inmemory.Admin("sre"), at.NewID(), l.outages[name], "repaired")
 		require.NoError(l.t, err)
 	}
 	clear(l.outages)

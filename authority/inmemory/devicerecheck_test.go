@@ -145,7 +145,7 @@ func TestDeviceWaiters_FollowAFreezeThatEndsByTime(t *testing.T) {
 	held := s.askForAny("model=a").Lease
 	s.acquireDevices("next", time.Hour, "a")
 	w.passRecheck(s)
-	a, _, err := s.at.People.CreateReservation(t.Context(), inmemory.Admin("sre"), inmemory.Promise{
+	a, _, err := s.at.Operators.CreateReservation(t.Context(), inmemory.Admin("sre"), inmemory.ReservationRequest{
 		CommandID: s.at.NewID(),
 		Kind:      reservation.Freeze,
 		On:        "acme/device:a*",

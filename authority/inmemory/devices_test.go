@@ -47,7 +47,7 @@ func (s session) deviceRequest(job string, wait time.Duration, models ...string)
 		if len(model) == 1 {
 			name, r.Any = "@any", append(r.Any, "model="+model)
 		}
-		r.Asks = append(r.Asks, inmemory.Ask{Scope: "acme/device:" + name, Lease: s.at.NewID()})
+		r.ScopeRequests = append(r.ScopeRequests, inmemory.ScopeRequest{Scope: "acme/device:" + name, Lease: s.at.NewID()})
 	}
 	return r
 }
@@ -74,7 +74,7 @@ func (s session) holders() map[string]string {
 }
 
 func (s session) drain(name string) {
-	a, _, err := s.at.People.CreateReservation(s.t.Context(), inmemory.Admin("sre"), inmemory.Promise{
+	a, _, err := s.at.Operators.CreateReservation(s.t.Context(), inmemory.Admin("sre"), inmemory.ReservationRequest{
 		CommandID: s.at.NewID(),
 		Kind:      reservation.Drain,
 		On:        "acme/device:" + name,
@@ -247,8 +247,8 @@ func TestOnlyItsNodesGetADevice(t *testing.T) {
 	require.Equal(t, lease.NotAllowed, s.acquireDevices("job", 0, "a1").Reason)
 	require.Equal(t, "a1", w.register(r, "usb-1").acquireDevices("job", 0, "a").Lease.Scope.Name())
 
-	reader := inmemory.Person{Name: "dev", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: []string{"acme/device:a3"}}}}
-	listed, err := r.People.Devices(t.Context(), reader, operator.DeviceQuery{})
+	reader := inmemory.Operator{Name: "dev", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: []string{"acme/device:a3"}}}}
+	listed, err := r.Operators.Devices(t.Context(), reader, operator.DeviceQuery{})
 	require.NoError(t, err)
 	require.Len(t, listed.Rows, 1)
 	require.Equal(t, operator.DeviceHeld, listed.Rows[0].State)

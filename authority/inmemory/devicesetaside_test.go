@@ -23,7 +23,7 @@ func TestSetAside_KeepsOneBoardForTheQueueOfAnInstrument(t *testing.T) {
 		s.acquireDevices(job, time.Hour, "b", "o")
 	}
 	for name, want := range map[string]operator.DeviceState{"b1": operator.DeviceKept, "b2": operator.DeviceFree} {
-		list, err := s.at.People.Devices(t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{Scope: "acme/device:" + name})
+		list, err := s.at.Operators.Devices(t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{Scope: "acme/device:" + name})
 		require.NoError(t, err)
 		require.Equal(t, want, list.Rows[0].State, name)
 	}
@@ -39,7 +39,7 @@ func TestSetAside_PassesOverAJobWhoseInstrumentIsReserved(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	s := w.register(w.start(labOf("b1", "o1", "p1")), "lab")
-	_, _, err := s.at.People.CreateReservation(t.Context(), inmemory.Admin("sre"), inmemory.Promise{
+	_, _, err := s.at.Operators.CreateReservation(t.Context(), inmemory.Admin("sre"), inmemory.ReservationRequest{
 		CommandID: s.at.NewID(),
 		Kind:      reservation.Units,
 		On:        "acme/device:o1",
@@ -89,7 +89,7 @@ func startLabWithHook(w *world, hook store.ResetHook) (session, *lease.Lease) {
 }
 
 func (s session) readStates() map[string]operator.DeviceState {
-	list, err := s.at.People.Devices(s.t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{})
+	list, err := s.at.Operators.Devices(s.t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{})
 	require.NoError(s.t, err)
 	states := map[string]operator.DeviceState{}
 	for _, d := range list.Rows {
@@ -138,7 +138,7 @@ func TestSetAside_KeepsTheDeviceThatReturnsFromAnOutage(t *testing.T) {
 
 func TestSetAside_KeepsNothingWhileAnOperatorHasClosedTheInstrument(t *testing.T) {
 	t.Parallel()
-	for name, closing := range map[string]inmemory.Promise{
+	for name, closing := range map[string]inmemory.ReservationRequest{
 		"drain":  {Kind: reservation.Drain, Cause: reservation.Maintenance},
 		"freeze": {Kind: reservation.Freeze, For: time.Hour},
 	} {
@@ -149,7 +149,7 @@ func TestSetAside_KeepsNothingWhileAnOperatorHasClosedTheInstrument(t *testing.T
 			closing.CommandID = s.at.NewID()
 			closing.On = "acme/device:o1"
 			closing.Why = "repair"
-			_, _, err := s.at.People.CreateReservation(t.Context(), inmemory.Admin("sre"), closing)
+			_, _, err := s.at.Operators.CreateReservation(t.Context(), inmemory.Admin("sre"), closing)
 			require.NoError(t, err)
 			w.passRecheck(s)
 			require.Equal(t, "late", s.holders()["b1"])

@@ -23,7 +23,7 @@ func TestDevices_ShowTheRequestsThatTheyCouldServe(t *testing.T) {
 	require.Equal(t, lease.Acquired, s.acquireDevices("first", 0, "a1").Code)
 	require.Equal(t, lease.Queued, s.acquireDevices("pair", time.Hour, "a", "a").Code)
 
-	list, err := r.People.Devices(t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{})
+	list, err := r.Operators.Devices(t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{})
 	require.NoError(t, err)
 	var states []operator.DeviceState
 	var waiting []int
@@ -33,8 +33,8 @@ func TestDevices_ShowTheRequestsThatTheyCouldServe(t *testing.T) {
 	require.Equal(t, []operator.DeviceState{operator.DeviceHeld, operator.DeviceKept, operator.DeviceUnreachable, operator.DeviceFree}, states)
 	require.Equal(t, []int{1, 1, 0, 0}, waiting)
 
-	reader := inmemory.Person{Name: "dev", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: []string{"acme/device:a1"}}}}
-	x, err := r.People.Explain(t.Context(), reader, "acme/device:a1")
+	reader := inmemory.Operator{Name: "dev", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: []string{"acme/device:a1"}}}}
+	x, err := r.Operators.Explain(t.Context(), reader, "acme/device:a1")
 	require.NoError(t, err)
 	require.Equal(t, operator.DeviceQueue{Count: 1}, x.Device.ByLabel, "the reader does not read the queue")
 	require.NotContains(t, strings.Join(x.Advice, "\n"), "pair")

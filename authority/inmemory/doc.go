@@ -1,7 +1,7 @@
 // Package inmemory runs replicas of the authority inside a test. Its API is released and stays compatible.
 //
 // A Replica has the real coordinator, engine and rules over a database in memory. It has no
-// network. Replica.Nodes serves the requests of nodes, Replica.People is the operator API, and
+// network. Replica.Nodes serves the requests of nodes, Replica.Operators is the operator API, and
 // Replica.Sweep does the periodic work. Package sidecar/node/nodetest connects a node to it. To
 // test a controller, use package sidecar/client/clienttest.
 //

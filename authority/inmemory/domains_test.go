@@ -130,7 +130,7 @@ func TestS9_ARestoreFromBeforeADomainWasMadeLosesNoOwner(t *testing.T) {
 			east.db.Restore(backup, memory.Dump)
 			c.cut = true
 			if forgets {
-				east.cfg.Domains = &inmemory.DomainMemory{}
+				east.cfg.Domains = &inmemory.DomainMarker{}
 			}
 			east.up()
 			c.pass(2 * silence)

@@ -19,7 +19,7 @@ import (
 func (s session) submitFor(lineage string, wait time.Duration, names ...string) lease.Answer {
 	r := inmemory.Acquisition{Request: s.request(), ID: s.at.NewID(), Holder: lease.Holder{Kind: lease.HolderRun, ID: lineage}, Lineage: lineage, Wait: wait, Live: true}
 	for _, name := range names {
-		r.Asks = append(r.Asks, inmemory.Ask{Scope: s.caller.Tenants[0] + "/custom:" + name, Lease: s.at.NewID()})
+		r.ScopeRequests = append(r.ScopeRequests, inmemory.ScopeRequest{Scope: s.caller.Tenants[0] + "/custom:" + name, Lease: s.at.NewID()})
 	}
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, r)
 	require.NoError(s.t, err)
@@ -186,9 +186,9 @@ func TestS7_AHandoverCancelsItselfAtItsTimeout(t *testing.T) {
 	c, east, _ := eastAndWest(t)
 	n := east.node("n")
 	n.submitFor("endless", 0, "prod")
-	_, err := east.handOverWith("acme/*", inmemory.HandoverWish{Timeout: -time.Second})
+	_, err := east.handOverWith("acme/*", inmemory.HandoverRequest{Timeout: -time.Second})
 	require.ErrorContains(t, err, "must not be negative")
-	d, err := east.handOverWith("acme/*", inmemory.HandoverWish{Timeout: time.Minute})
+	d, err := east.handOverWith("acme/*", inmemory.HandoverRequest{Timeout: time.Minute})
 	require.NoError(t, err)
 	require.Contains(t, d.State, "the handover times out at ")
 	c.pass(30 * time.Second)

@@ -17,7 +17,7 @@ func (s session) askForAccount(r inmemory.Acquisition) lease.Answer {
 	r.ID = s.at.NewID()
 	r.Request = s.request()
 	r.Holder = lease.Holder{Kind: lease.HolderController, ID: r.ID} // as for each program that names no holder
-	r.Asks = []inmemory.Ask{{Scope: account, Lease: s.at.NewID()}}
+	r.ScopeRequests = []inmemory.ScopeRequest{{Scope: account, Lease: s.at.NewID()}}
 	a := s.acquireAsGiven(r)
 	if a.Code == lease.Acquired {
 		_, _, err := s.at.Nodes.Claim(s.t.Context(), s.caller, s.refTo(a.Lease))

@@ -39,7 +39,7 @@ func newLabWithMissedReset(t *testing.T) lab {
 func TestMissedReset_NeedsNoOperator(t *testing.T) {
 	t.Parallel()
 	l := newLabWithMissedReset(t)
-	blocked, err := l.at.People.Blocked(t.Context(), admin(), "", page.Request{})
+	blocked, err := l.at.Operators.Blocked(t.Context(), admin(), "", page.Request{})
 	require.NoError(t, err)
 	require.Len(t, blocked.Rows, 1)
 	require.Equal(t, operator.CauseResetting, blocked.Rows[0].Cause)
@@ -75,7 +75,7 @@ func (s session) askForUnits(units int, r inmemory.Acquisition) lease.Answer {
 	r.Request = s.request()
 	r.Lineage = "ship"
 	r.Holder = lease.Holder{Kind: lease.HolderRun, ID: r.ID}
-	r.Asks = []inmemory.Ask{{Scope: "acme/device:accounts", Units: units, Lease: s.at.NewID()}}
+	r.ScopeRequests = []inmemory.ScopeRequest{{Scope: "acme/device:accounts", Units: units, Lease: s.at.NewID()}}
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, r)
 	require.NoError(s.t, err)
 	if a.Code == lease.Acquired {

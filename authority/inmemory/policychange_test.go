@@ -20,12 +20,12 @@ func (w *world) startWithRule(kind, rule string) *inmemory.Replica {
 
 func (s session) acquireInMode(kind string, mode lease.Mode, wait time.Duration) lease.Answer {
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, inmemory.Acquisition{
-		Request: s.request(),
-		ID:      s.at.NewID(),
-		Holder:  lease.Holder{Kind: lease.HolderRun, ID: "job"},
-		Mode:    mode,
-		Wait:    wait,
-		Asks:    []inmemory.Ask{{Scope: "acme/" + kind + ":deploy", Lease: s.at.NewID()}},
+		Request:       s.request(),
+		ID:            s.at.NewID(),
+		Holder:        lease.Holder{Kind: lease.HolderRun, ID: "job"},
+		Mode:          mode,
+		Wait:          wait,
+		ScopeRequests: []inmemory.ScopeRequest{{Scope: "acme/" + kind + ":deploy", Lease: s.at.NewID()}},
 	})
 	require.NoError(s.t, err)
 	return a

@@ -19,7 +19,7 @@ func TestALostGrantIsReclaimedOnlyByItsNodeAndOnlyOnce(t *testing.T) {
 	standby := w.db.Snapshot()
 	granted := holder.acquire(0, "prod")
 	w.db.Restore(standby, memory.Failover)
-	_, err := w.db.Open(memory.Options{}).Enlist(t.Context(), store.Incarnation{ID: "another replica", Live: time.Minute, MayReclaim: true})
+	_, err := w.db.Open(memory.Options{}).RegisterReplica(t.Context(), store.Incarnation{ID: "another replica", Live: time.Minute, MayReclaim: true})
 	require.NoError(t, err)
 	w.second(holder)
 	reclaim := func(s session) lease.Answer {

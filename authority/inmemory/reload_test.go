@@ -47,7 +47,7 @@ func (s session) askFor(name string, r inmemory.Acquisition) lease.Answer {
 		r.ID = s.at.NewID()
 	}
 	r.Request, r.Holder = s.request(), lease.Holder{Kind: lease.HolderRun, ID: r.ID}
-	r.Asks = []inmemory.Ask{{Scope: "acme/device:" + name, Lease: s.at.NewID()}}
+	r.ScopeRequests = []inmemory.ScopeRequest{{Scope: "acme/device:" + name, Lease: s.at.NewID()}}
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, r)
 	require.NoError(s.t, err)
 	if a.Code == lease.Acquired {
@@ -219,7 +219,7 @@ func TestWhichDevicesWaitForAFormerUse(t *testing.T) {
 				l.reportReset(held, c.failure)
 			}
 			l.reload(c.after...)
-			list, err := l.at.People.Devices(t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{})
+			list, err := l.at.Operators.Devices(t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{})
 			require.NoError(t, err)
 			var withheld []string
 			for _, d := range list.Rows {

@@ -27,7 +27,7 @@ func (s *site) restoreAfterUsing(scopes ...string) *session {
 }
 
 func (s *site) listBlocked(on string) (names []string) {
-	found, err := s.People.Blocked(s.t.Context(), admin(), on, page.Request{})
+	found, err := s.Operators.Blocked(s.t.Context(), admin(), on, page.Request{})
 	require.NoError(s.t, err)
 	for _, c := range found.Rows {
 		names = append(names, c.Record.Scope.Name())
@@ -37,7 +37,7 @@ func (s *site) listBlocked(on string) (names []string) {
 
 // reopenAsListed reopens a scope with the epoch that the list of blocked scopes has.
 func (s *site) reopenAsListed(name string) {
-	found, err := s.People.Blocked(s.t.Context(), admin(), name, page.Request{})
+	found, err := s.Operators.Blocked(s.t.Context(), admin(), name, page.Request{})
 	require.NoError(s.t, err)
 	require.Len(s.t, found.Rows, 1)
 	require.Equal(s.t, lease.Done, s.reopenAtEpoch(name, found.Rows[0].Record.Epoch).Code)
@@ -57,7 +57,7 @@ func TestI6_ARestoreKeepsScopesClosedUntilTheRecoveryEnds(t *testing.T) {
 	east.up()
 	require.Empty(t, n.try("environment:prod"), "a new generation does not close it again")
 
-	end, err := east.People.PreviewRecoveryEnd(t.Context(), admin())
+	end, err := east.Operators.PreviewRecoveryEnd(t.Context(), admin())
 	require.NoError(t, err)
 	require.Equal(t, operator.RecoveryEnd{IsNeeded: true, Opening: []string{"acme/environment:new", "acme/environment:staging"}}, end)
 	east.endRecovery()
@@ -74,18 +74,18 @@ func TestRestore_ClosesAnIdleScopeAtItsFirstUse(t *testing.T) {
 	require.Empty(t, east.listBlocked(""), "no row has changed")
 	require.Equal(t, []string{"prod"}, east.listBlocked("acme/*"))
 
-	x, err := east.People.Explain(t.Context(), admin(), prod)
+	x, err := east.Operators.Explain(t.Context(), admin(), prod)
 	require.NoError(t, err)
 	require.Equal(t, string(lease.Blocked), x.State)
 	require.Contains(t, strings.Join(x.Advice, "\n"), "--end-recovery")
-	listed, err := east.People.Scopes(t.Context(), admin(), "", page.Request{})
+	listed, err := east.Operators.Scopes(t.Context(), admin(), "", page.Request{})
 	require.NoError(t, err)
 	require.Equal(t, operator.DeviceFree, listed.Rows[0].State)
 	require.Equal(t, operator.DeviceBlocked, listed.Rows[1].State)
-	found, err := east.People.FindScopes(t.Context(), admin(), operator.ScopeQuery{Text: "prod", Limit: 1})
+	found, err := east.Operators.FindScopes(t.Context(), admin(), operator.ScopeQuery{Text: "prod", Limit: 1})
 	require.NoError(t, err)
 	require.Equal(t, lease.Blocked, found.Records[0].State)
-	status, err := east.People.Status(t.Context(), admin())
+	status, err := east.Operators.Status(t.Context(), admin())
 	require.NoError(t, err)
 	require.Equal(t, operator.RecoveryState{ClosesIdleScopes: true, NeedsOperator: true}, status.Recovery)
 

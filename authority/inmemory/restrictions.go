@@ -6,8 +6,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 )
 
-// RestrictionMemory is the file in which a replica keeps what forbids. The zero value is a missing file.
-type RestrictionMemory struct{ log restrictionLog }
+// RestrictionMarker is the file in which a replica keeps what forbids. The zero value is a missing file.
+type RestrictionMarker struct{ log restrictionLog }
 
 // restrictionLog implements engine.RestrictionMarker for calls that run one at a time.
 type restrictionLog []engine.RestrictionRecord
@@ -31,7 +31,7 @@ func (l *restrictionLog) Replace(list func() []engine.RestrictionRecord) error {
 }
 
 // asEngineMarker returns nil for a nil memory.
-func (m *RestrictionMemory) asEngineMarker() engine.RestrictionMarker {
+func (m *RestrictionMarker) asEngineMarker() engine.RestrictionMarker {
 	if m == nil {
 		return nil
 	}

@@ -29,7 +29,7 @@ func TestSelectors_ChooseAndListTheSameDevice(t *testing.T) {
 		require.Equal(t, want, a.Lease.Scope.Name(), selector)
 		l.release(a.Lease)
 
-		listed, err := l.at.People.Devices(t.Context(), inmemory.Admin("sre"), operator.DeviceQuery{Labels: selector})
+		listed, err := l.at.Operators.Devices(t.Context(), inmemory.Admin("sre"), operator.DeviceQuery{Labels: selector})
 		require.NoError(t, err)
 		require.Len(t, listed.Rows, 1, selector)
 		require.Equal(t, want, listed.Rows[0].Scope.Name(), selector)

@@ -14,10 +14,10 @@ import (
 
 // drainAndLift returns the detail of the response to the lift.
 func (l lab) drainAndLift(name string) string {
-	drain := inmemory.Promise{CommandID: l.at.NewID(), Kind: reservation.Drain, On: "acme/device:" + name, Cause: reservation.Maintenance, Why: "bench"}
-	made, _, err := l.at.People.CreateReservation(l.t.Context(), admin(), drain)
+	drain := inmemory.ReservationRequest{CommandID: l.at.NewID(), Kind: reservation.Drain, On: "acme/device:" + name, Cause: reservation.Maintenance, Why: "bench"}
+	made, _, err := l.at.Operators.CreateReservation(l.t.Context(), admin(), drain)
 	require.NoError(l.t, err)
-	lifted, _, err := l.at.People.ReleaseReservation(l.t.Context(), admin(), l.at.NewID(), made.Reservation.ID, "back")
+	lifted, _, err := l.at.Operators.ReleaseReservation(l.t.Context(), admin(), l.at.NewID(), made.Reservation.ID, "back")
 	require.NoError(l.t, err)
 	require.Equal(l.t, lease.Done, lifted.Code, lifted.Detail)
 	return lifted.Detail
@@ -55,7 +55,7 @@ func TestBlocked_TellsAFailedResetFromOtherQuarantines(t *testing.T) {
 	l := newLabWithRack1(t)
 	l.reportReset(l.holdDevice("rack-1", toWork), "no power")
 	readClosure := func() operator.Closure {
-		blocked, err := l.at.People.Blocked(t.Context(), admin(), "acme/device:*", page.Request{})
+		blocked, err := l.at.Operators.Blocked(t.Context(), admin(), "acme/device:*", page.Request{})
 		require.NoError(t, err)
 		return blocked.Rows[0]
 	}

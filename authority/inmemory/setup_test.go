@@ -63,16 +63,16 @@ func (s session) request() inmemory.Request {
 }
 
 func (s session) acquire(wait time.Duration, names ...string) lease.Answer {
-	var wanted []inmemory.Ask
+	var wanted []inmemory.ScopeRequest
 	for _, name := range names {
-		wanted = append(wanted, inmemory.Ask{Scope: "acme/custom:" + name, Lease: s.at.NewID()})
+		wanted = append(wanted, inmemory.ScopeRequest{Scope: "acme/custom:" + name, Lease: s.at.NewID()})
 	}
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, inmemory.Acquisition{
-		Request: s.request(),
-		ID:      s.at.NewID(),
-		Holder:  lease.Holder{Kind: lease.HolderRun, ID: "job"},
-		Wait:    wait,
-		Asks:    wanted,
+		Request:       s.request(),
+		ID:            s.at.NewID(),
+		Holder:        lease.Holder{Kind: lease.HolderRun, ID: "job"},
+		Wait:          wait,
+		ScopeRequests: wanted,
 	})
 	require.NoError(s.t, err)
 	return a

@@ -24,7 +24,7 @@ func (s session) submit(r inmemory.Acquisition, names ...string) (id string, _ l
 	r.ID = s.at.NewID()
 	r.Holder = lease.Holder{Kind: lease.HolderRun, ID: "job"}
 	for _, name := range names {
-		r.Asks = append(r.Asks, inmemory.Ask{Scope: "acme/environment:" + name, Lease: s.at.NewID()})
+		r.ScopeRequests = append(r.ScopeRequests, inmemory.ScopeRequest{Scope: "acme/environment:" + name, Lease: s.at.NewID()})
 	}
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, r)
 	require.NoError(s.t, err)

@@ -30,7 +30,7 @@ func (s *site) loses(to *site) {
 }
 
 func (s *site) advice(name string) string {
-	x, err := s.People.Explain(s.t.Context(), admin(), name)
+	x, err := s.Operators.Explain(s.t.Context(), admin(), name)
 	require.NoError(s.t, err)
 	return x.State + "\n" + strings.Join(x.Advice, "\n")
 }
@@ -38,7 +38,7 @@ func (s *site) advice(name string) string {
 func (s *site) reopen(name string) lease.Answer { return s.reopenAtEpoch(name, 0) }
 
 func (s *site) reopenAtEpoch(name string, e epoch.Epoch) lease.Answer {
-	got, err := s.People.Reopen(s.t.Context(), admin(), operator.Reopening{CommandID: s.NewID(), Scopes: []operator.Checked{{Scope: name, Epoch: e}}, Seen: "nothing runs"})
+	got, err := s.Operators.Reopen(s.t.Context(), admin(), operator.Reopening{CommandID: s.NewID(), Scopes: []operator.Checked{{Scope: name, Epoch: e}}, Seen: "nothing runs"})
 	require.NoError(s.t, err)
 	return got[0].Answer
 }
@@ -63,7 +63,7 @@ func TestPeopleOpenScopesThatATakeOverHasClosedWithoutARecord(t *testing.T) {
 		require.NotNil(t, advised, advice)
 		advisedEpoch, err := strconv.ParseUint(advised[1], 10, 64)
 		require.NoError(t, err)
-		seen, err := west.People.Situation(t.Context(), admin(), name)
+		seen, err := west.Operators.Situation(t.Context(), admin(), name)
 		require.NoError(t, err)
 		require.Equal(t, operator.CauseOther, seen.Closure.Cause)
 		left, err := west.EvidenceMessage(t.Context(), n.caller, name)
@@ -72,16 +72,16 @@ func TestPeopleOpenScopesThatATakeOverHasClosedWithoutARecord(t *testing.T) {
 		verdict := left.GetScope().GetClosure().GetVerdict()
 		require.Contains(t, verdict.GetTask(), "set the freezes of the other site again")
 		require.Contains(t, advice, verdict.GetTask()+" "+verdict.GetCommand(), "a job reads what an operator reads")
-		_, err = west.People.Evidence(t.Context(), admin(), name)
+		_, err = west.Operators.Evidence(t.Context(), admin(), name)
 		require.NoError(t, err)
 		require.Equal(t, lease.Done, west.reopenAtEpoch(name, epoch.Epoch(advisedEpoch)).Code)
 	}
-	a, _, err := west.People.ForceRelease(t.Context(), admin(), inmemory.ForceRelease{CommandID: west.NewID(), Scope: "acme/environment:forced", Reason: "test", AcceptUnreconciled: true})
+	a, _, err := west.Operators.ForceRelease(t.Context(), admin(), inmemory.ForceRelease{CommandID: west.NewID(), Scope: "acme/environment:forced", Reason: "test", AcceptUnreconciled: true})
 	require.NoError(t, err)
 	require.Equal(t, lease.Done, a.Code, a.Detail)
-	_, _, err = west.People.Reconcile(t.Context(), admin(), inmemory.PersonClaim{CommandID: west.NewID(), Scope: "acme/environment:claimed", Reason: "test"})
+	_, _, err = west.Operators.Reconcile(t.Context(), admin(), inmemory.OperatorClaim{CommandID: west.NewID(), Scope: "acme/environment:claimed", Reason: "test"})
 	require.NoError(t, err)
-	_, _, err = west.People.Resolve(t.Context(), admin(), west.NewID(), "acme/environment:claimed", inmemory.Finding{Reopen: true, Seen: "nothing runs"})
+	_, _, err = west.Operators.Resolve(t.Context(), admin(), west.NewID(), "acme/environment:claimed", inmemory.Finding{Reopen: true, Seen: "nothing runs"})
 	require.NoError(t, err)
 	for _, name := range []string{"new", "used", "forced", "claimed"} {
 		require.Empty(t, n.try("environment:"+name), name)
@@ -97,12 +97,12 @@ func TestKeysAndWaitersAfterATakeOverWaitForAPerson(t *testing.T) {
 	n, request := west.node("n"), west.NewID()
 	require.Equal(t, lease.SiteWaits, n.beginKey("v1").Reason)
 	_, _, err := west.Nodes.Acquire(t.Context(), n.caller, inmemory.Acquisition{
-		Request: n.request(),
-		ID:      request,
-		Holder:  lease.Holder{Kind: lease.HolderRun, ID: "job"},
-		Wait:    time.Hour,
-		Patient: true,
-		Asks:    []inmemory.Ask{{Scope: "acme/environment:new", Lease: west.NewID()}},
+		Request:       n.request(),
+		ID:            request,
+		Holder:        lease.Holder{Kind: lease.HolderRun, ID: "job"},
+		Wait:          time.Hour,
+		Patient:       true,
+		ScopeRequests: []inmemory.ScopeRequest{{Scope: "acme/environment:new", Lease: west.NewID()}},
 	})
 	require.NoError(t, err)
 	c.pass(west.domain("acme/*").Pause.For + 2*time.Second)
@@ -132,7 +132,7 @@ func TestTheWrongSiteNamesTheRightOneToThoseWhoMayKnow(t *testing.T) {
 	require.Empty(t, n.try("environment:eu-used"))
 	freeze := east.shut(reservation.Freeze, europe)
 	east.move(europe, "west")
-	ctx, stranger := t.Context(), inmemory.Person{Name: "other", Roles: []access.Role{access.Admin}, Tenants: []string{"globex"}}
+	ctx, stranger := t.Context(), inmemory.Operator{Name: "other", Roles: []access.Role{access.Admin}, Tenants: []string{"globex"}}
 	named := func(a lease.Answer, _ bool, err error) error {
 		if a.Reason == lease.OtherSite {
 			return coordinator.SiteError(&a)
@@ -140,27 +140,27 @@ func TestTheWrongSiteNamesTheRightOneToThoseWhoMayKnow(t *testing.T) {
 		return err
 	}
 	for _, name := range []string{"acme/environment:eu-used", "acme/environment:eu-new"} {
-		for what, call := range map[string]func(inmemory.Person) error{
-			"explain":  func(p inmemory.Person) error { _, err := east.People.Explain(ctx, p, name); return err },
-			"evidence": func(p inmemory.Person) error { _, err := east.People.Evidence(ctx, p, name); return err },
-			"preview": func(p inmemory.Person) error {
-				_, err := east.People.Preview(ctx, p, operator.Preview{Scopes: []string{name}})
+		for what, call := range map[string]func(inmemory.Operator) error{
+			"explain":  func(p inmemory.Operator) error { _, err := east.Operators.Explain(ctx, p, name); return err },
+			"evidence": func(p inmemory.Operator) error { _, err := east.Operators.Evidence(ctx, p, name); return err },
+			"preview": func(p inmemory.Operator) error {
+				_, err := east.Operators.PreviewPolicy(ctx, p, operator.PolicyQuery{Scopes: []string{name}})
 				return err
 			},
-			"reconcile": func(p inmemory.Person) error {
-				return named(east.People.Reconcile(ctx, p, inmemory.PersonClaim{CommandID: east.NewID(), Scope: name, Reason: "test"}))
+			"reconcile": func(p inmemory.Operator) error {
+				return named(east.Operators.Reconcile(ctx, p, inmemory.OperatorClaim{CommandID: east.NewID(), Scope: name, Reason: "test"}))
 			},
-			"resolve": func(p inmemory.Person) error {
-				return named(east.People.Resolve(ctx, p, east.NewID(), name, inmemory.Finding{Reopen: true, Seen: "test"}))
+			"resolve": func(p inmemory.Operator) error {
+				return named(east.Operators.Resolve(ctx, p, east.NewID(), name, inmemory.Finding{Reopen: true, Seen: "test"}))
 			},
-			"force-release": func(p inmemory.Person) error {
-				return named(east.People.ForceRelease(ctx, p, inmemory.ForceRelease{CommandID: east.NewID(), Scope: name, Epoch: 1, Reason: "test"}))
+			"force-release": func(p inmemory.Operator) error {
+				return named(east.Operators.ForceRelease(ctx, p, inmemory.ForceRelease{CommandID: east.NewID(), Scope: name, Epoch: 1, Reason: "test"}))
 			},
-			"lower-ordinal": func(p inmemory.Person) error {
-				return named(east.People.LowerOrdinal(ctx, p, inmemory.LowerOrdinal{CommandID: east.NewID(), Scope: name, From: 2, Reason: "test"}))
+			"lower-ordinal": func(p inmemory.Operator) error {
+				return named(east.Operators.LowerOrdinal(ctx, p, inmemory.LowerOrdinal{CommandID: east.NewID(), Scope: name, From: 2, Reason: "test"}))
 			},
-			"unfreeze": func(p inmemory.Person) error {
-				return named(east.People.ReleaseReservation(ctx, p, east.NewID(), europe, "test"))
+			"unfreeze": func(p inmemory.Operator) error {
+				return named(east.Operators.ReleaseReservation(ctx, p, east.NewID(), europe, "test"))
 			},
 		} {
 			var refused *domain.RefusedError
@@ -175,7 +175,7 @@ func TestTheWrongSiteNamesTheRightOneToThoseWhoMayKnow(t *testing.T) {
 		_, err := east.Nodes.Evidence(ctx, n.caller, name)
 		require.Equal(t, domain.OtherSite, refusal(t, err))
 	}
-	past, err := east.People.Situation(ctx, admin(), "acme/environment:eu-used")
+	past, err := east.Operators.Situation(ctx, admin(), "acme/environment:eu-used")
 	require.NoError(t, err)
 	require.Len(t, past.Past, 1)
 	require.Contains(t, east.lift(freeze.ID).Detail, "lifted at this site only")
@@ -205,7 +205,7 @@ func TestTheOldSiteListsWhatOverlappedATakeOver(t *testing.T) {
 	require.Equal(t, held.ID, got.Leases[0].Lease.ID)
 	require.Len(t, got.Leases[0].Effects, 1)
 	require.Equal(t, "short", got.Leases[1].Lease.Scope.Name())
-	left, err := east.People.Evidence(t.Context(), admin(), held.Scope.String())
+	left, err := east.Operators.Evidence(t.Context(), admin(), held.Scope.String())
 	require.NoError(t, err)
 	require.Contains(t, left.Record.Reason, "belongs to site west")
 	require.Contains(t, east.advice(held.Scope.String()), "belongs to site west")
@@ -219,6 +219,6 @@ func TestTheOldSiteListsWhatOverlappedATakeOver(t *testing.T) {
 
 	_, err = west.Sites.Overlap(t.Context(), admin(), "acme/*", time.Time{})
 	require.Equal(t, domain.NotNow, refusal(t, err))
-	_, err = east.Sites.Overlap(t.Context(), inmemory.Person{Name: "other", Roles: []access.Role{access.Admin}, Tenants: []string{"globex"}}, "acme/*", time.Time{})
+	_, err = east.Sites.Overlap(t.Context(), inmemory.Operator{Name: "other", Roles: []access.Role{access.Admin}, Tenants: []string{"globex"}}, "acme/*", time.Time{})
 	require.ErrorIs(t, err, access.ErrDenied)
 }

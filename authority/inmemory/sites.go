@@ -8,32 +8,32 @@ import (
 	"github.com/forgeyard/concurrency/shared/rules/domain"
 )
 
-// The API for sites and domains. Letter is a message between sites, and Wish an operator's request.
+// The API for sites and domains.
 // Call Attend, Tend and Talk of Sites as their comments say.
 type (
-	Sites        = sites.Service
-	Link         = sites.Link
-	Letter       = sites.Letter
-	Introduction = sites.Introduction
-	Met          = sites.Met
-	Wish         = sites.Wish
-	HandoverWish = sites.HandoverWish
-	TakeOver     = sites.TakeOver
-	Opening      = sites.Opening
-	Domain       = sites.Domain
+	Sites           = sites.Service
+	Link            = sites.Link
+	Message         = sites.Message
+	Introduction    = sites.Introduction
+	Met             = sites.Met
+	DomainRequest   = sites.DomainRequest
+	HandoverRequest = sites.HandoverRequest
+	TakeOver        = sites.TakeOver
+	Opening         = sites.Opening
+	Domain          = sites.Domain
 )
 
 // SiteWaits reports whether err is that of a replica which serves no node until its site knows what it owns.
 func SiteWaits(err error) bool { return errors.Is(err, domaincache.ErrWaits) }
 
-// DomainMemory is the restore marker of the domains. The zero value is a missing file.
-type DomainMemory struct{ state domain.State }
+// DomainMarker is the restore marker of the domains. The zero value is a missing file.
+type DomainMarker struct{ state domain.State }
 
 // Load returns the state that was saved last.
-func (m *DomainMemory) Load() (domain.State, error) { return m.state, nil }
+func (m *DomainMarker) Load() (domain.State, error) { return m.state, nil }
 
 // Save replaces the state.
-func (m *DomainMemory) Save(s domain.State) error {
+func (m *DomainMarker) Save(s domain.State) error {
 	m.state = s
 	return nil
 }

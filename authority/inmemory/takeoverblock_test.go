@@ -18,7 +18,7 @@ func TestS16_ATakeoverKeepsABlockedScopeBlocked(t *testing.T) {
 	blockProd(t, c, east)
 	west.replace(east)
 
-	blocked, err := west.People.Blocked(t.Context(), admin(), "", page.Request{})
+	blocked, err := west.Operators.Blocked(t.Context(), admin(), "", page.Request{})
 	require.NoError(t, err)
 	require.Len(t, blocked.Rows, 1)
 	closure := blocked.Rows[0]
@@ -41,7 +41,7 @@ func TestTakeOver_ADryRunListsTheScopesThatStayClosed(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, shown.Closed, 1)
 	require.Equal(t, "acme/environment:prod", shown.Closed[0].Scope.String())
-	blocked, err := west.People.Blocked(t.Context(), admin(), "", page.Request{})
+	blocked, err := west.Operators.Blocked(t.Context(), admin(), "", page.Request{})
 	require.NoError(t, err)
 	require.Empty(t, blocked.Rows, "nothing was imported")
 

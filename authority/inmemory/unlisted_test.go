@@ -85,7 +85,7 @@ func TestMisspeltDevice_IsRefused(t *testing.T) {
 func TestMisspeltDevice_IsRefusedInAPreview(t *testing.T) {
 	t.Parallel()
 	l := newLabWithHook(t, inmemory.Config{Devices: []inmemory.Device{rack1}})
-	_, err := l.at.People.Preview(t.Context(), admin(), operator.Preview{Scopes: []string{"acme/device:rack1"}})
+	_, err := l.at.Operators.PreviewPolicy(t.Context(), admin(), operator.PolicyQuery{Scopes: []string{"acme/device:rack1"}})
 	require.ErrorContains(t, err, "did you mean acme/device:rack-1?")
 }
 
@@ -147,7 +147,7 @@ func TestUnlisted_ExplainShowsThatTheInventoryOverridesARule(t *testing.T) {
 		Policy:  allowAnyDevice(rule),
 	})
 	l.holdDevice("rack1", toWork)
-	x, err := l.at.People.Explain(t.Context(), admin(), "acme/device:rack1")
+	x, err := l.at.Operators.Explain(t.Context(), admin(), "acme/device:rack1")
 	require.NoError(t, err)
 	require.Subset(t, x.PolicyValues, []policy.Value{
 		{Key: "max_hold", Text: "1h0m0s", From: "policy.rules[0]"},
@@ -239,7 +239,7 @@ func TestUnlisted_AForecastPromisesNoReset(t *testing.T) {
 	listed, unlisted := l.holdDevice("rack-1", toWork), l.holdDevice("rack1", toWork)
 	node := operator.NodeRow{Session: lease.Session{ID: l.id, Tenants: l.caller.Tenants}}
 	node.Name = l.caller.Node
-	out, err := l.at.People.ForecastRevokeNode(t.Context(), inmemory.Admin("sre"), node)
+	out, err := l.at.Operators.PreviewRevokeNode(t.Context(), inmemory.Admin("sre"), node)
 	require.NoError(t, err)
 	require.Equal(t, []scope.Scope{listed.Scope}, out.Reset)
 	require.Equal(t, []scope.Scope{unlisted.Scope}, out.Blocked)
@@ -257,8 +257,8 @@ func TestMisspeltDevice_IsDrainedWithAWarning(t *testing.T) {
 	t.Parallel()
 	l := newLabWithHook(t, inmemory.Config{Devices: []inmemory.Device{rack1}})
 	drain := func(name string) lease.Answer {
-		r := inmemory.Promise{CommandID: l.session.at.NewID(), Kind: reservation.Drain, On: "acme/device:" + name, Why: "repair", Cause: "maintenance"}
-		a, _, err := l.at.People.CreateReservation(t.Context(), inmemory.Admin("sre"), r)
+		r := inmemory.ReservationRequest{CommandID: l.session.at.NewID(), Kind: reservation.Drain, On: "acme/device:" + name, Why: "repair", Cause: "maintenance"}
+		a, _, err := l.at.Operators.CreateReservation(t.Context(), inmemory.Admin("sre"), r)
 		require.NoError(t, err)
 		require.Equal(t, lease.Done, a.Code, a.Detail)
 		return a

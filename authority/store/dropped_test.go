@@ -30,7 +30,7 @@ func TestStores_DropTheSameFields(t *testing.T) {
 			s, err := open(t)
 			require.NoError(t, err)
 			t.Cleanup(func() { s.Close() })
-			_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
+			_, err = s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
 			require.NoError(t, err)
 			fieldtest.RequireKeptExactly(t, s)
 		})
@@ -44,7 +44,7 @@ func openMemory(*testing.T) (store.Store, error) {
 func openSQLite(t *testing.T) (store.Store, error) {
 	return sqlitetest.Open(t.Context(), sqlite.Config{
 		Path:       filepath.Join(t.TempDir(), "authority.db"),
-		MemoryPath: filepath.Join(t.TempDir(), "memory.json"),
+		MarkerPath: filepath.Join(t.TempDir(), "memory.json"),
 		Clock:      clock.System(),
 		MaxTTL:     storetest.MaxTTL,
 	})

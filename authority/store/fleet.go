@@ -186,11 +186,11 @@ type Fleet interface {
 	Record(ctx context.Context, a lease.Audit) error
 }
 
-// OpenCut returns the time of the earliest data loss that still keeps a scope closed, or zero.
+// OpenDataLoss returns the time of the earliest data loss that still keeps a scope closed, or zero.
 //
 // A node whose session has ended since then may not have reported yet. A further data loss therefore
 // sets the end of such a session to its own time, so that the node is still waited for.
-func (l Loaded) OpenCut() (first time.Time) {
+func (l Loaded) OpenDataLoss() (first time.Time) {
 	for _, r := range l.Scopes {
 		if at := r.ForgottenAt; !at.IsZero() && (first.IsZero() || at.Before(first)) {
 			first = at

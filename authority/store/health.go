@@ -44,16 +44,16 @@ type Health interface {
 type Survey struct {
 	Now        time.Time
 	Generation epoch.Generation
-	CutAt      time.Time // of the last data loss; zero: none
+	DataLossAt time.Time // of the last data loss; zero: none
 
-	Leases    []lease.Lease // not ended
-	Unsettled []lease.Lease
-	Calls     []lease.Evidence // effects of Unsettled that have no outcome
-	Waiters   []waitqueue.Waiter
-	Promises  []reservation.Reservation // stored as pending or active
-	Sessions  []lease.Session           // not ended, and those that Leases and Waiters name
-	Scopes    []lease.Record            // not open, and those that Leases, Waiters and Promises name
-	Nodes     []Node                    // those that Sessions name, and others of the same names
+	Leases       []lease.Lease // not ended
+	Unsettled    []lease.Lease
+	Calls        []lease.Evidence // effects of Unsettled that have no outcome
+	Waiters      []waitqueue.Waiter
+	Reservations []reservation.Reservation // stored as pending or active
+	Sessions     []lease.Session           // not ended, and those that Leases and Waiters name
+	Scopes       []lease.Record            // not open, and those that Leases, Waiters and Reservations name
+	Nodes        []Node                    // those that Sessions name, and others of the same names
 }
 
 // MissingSessions lists the sessions that Leases and Waiters name and Sessions lacks.
@@ -81,7 +81,7 @@ func (s Survey) NodeKeys() []string {
 	return out
 }
 
-// MissingScopes lists the scopes that Leases, Waiters and Promises name and Scopes lacks.
+// MissingScopes lists the scopes that Leases, Waiters and Reservations name and Scopes lacks.
 func (s Survey) MissingScopes() []scope.Scope {
 	seen := make(map[scope.Scope]bool, len(s.Scopes)+len(s.Leases))
 	for _, r := range s.Scopes {
@@ -92,11 +92,11 @@ func (s Survey) MissingScopes() []scope.Scope {
 		out = appendIfUnseen(out, seen, l.Scope)
 	}
 	for _, w := range s.Waiters {
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			out = appendIfUnseen(out, seen, a.Scope)
 		}
 	}
-	for _, r := range s.Promises {
+	for _, r := range s.Reservations {
 		if on, err := scope.Parse(r.On); err == nil && r.Kind != reservation.Freeze {
 			out = appendIfUnseen(out, seen, on)
 		}

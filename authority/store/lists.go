@@ -21,7 +21,7 @@ type Counts interface {
 	// the newest lease. It returns "" if there are fewer. n begins at 1.
 	LeaseIDBefore(ctx context.Context, id string, n int) (string, error)
 	CountWaiters(ctx context.Context, f WaiterFilter) (int, error)
-	CountPromises(ctx context.Context, f PromiseFilter) (int, error)
+	CountReservations(ctx context.Context, f ReservationFilter) (int, error)
 	CountKeys(ctx context.Context, f KeyFilter) (int, error)
 	// CountClosed counts the scopes that are not open.
 	CountClosed(ctx context.Context, of Selection) (int, error)
@@ -107,7 +107,7 @@ func (f WaiterFilter) Cursor(w waitqueue.Waiter) Cursor {
 }
 
 // Cursor returns the place of a stored reservation in the list of f.
-func (f PromiseFilter) Cursor(r reservation.Reservation) Cursor {
+func (f ReservationFilter) Cursor(r reservation.Reservation) Cursor {
 	alive := r.State.Alive() && (f.AsOf.IsZero() || r.ExpiresAt.IsZero() || endedAfter(r.ExpiresAt, f.AsOf))
 	return Cursor{Ended: !alive && !endedAfter(r.EndedAt, f.AsOf), ID: r.ID}
 }
@@ -159,8 +159,8 @@ type ScopePages interface {
 	ScopesAfter(ctx context.Context, of Selection, after string, limit int) (found []lease.Record, total int, err error)
 }
 
-// Use is one scope that a session holds or waits for.
-type Use struct {
+// QuotaItem is one scope that a session holds or waits for.
+type QuotaItem struct {
 	ID      string // of the lease, or of the request that waits
 	Waits   bool
 	Session string
@@ -171,5 +171,5 @@ type Use struct {
 type Usages interface {
 	// Usage lists, from one snapshot and in no order, each lease that has not ended and each
 	// scope of each request that waits. It leaves out the leases of operators, which have no session.
-	Usage(ctx context.Context) ([]Use, error)
+	Usage(ctx context.Context) ([]QuotaItem, error)
 }

@@ -22,15 +22,15 @@ import (
 func TestMove_KeepsEveryField(t *testing.T) {
 	t.Parallel()
 	path, marker := filepath.Join(t.TempDir(), "authority.db"), filepath.Join(t.TempDir(), "marker")
-	file, err := sqlitetest.Open(t.Context(), sqlite.Config{Path: path, MemoryPath: marker, Clock: clock.System(), MaxTTL: storetest.MaxTTL})
+	file, err := sqlitetest.Open(t.Context(), sqlite.Config{Path: path, MarkerPath: marker, Clock: clock.System(), MaxTTL: storetest.MaxTTL})
 	require.NoError(t, err)
-	_, err = file.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
+	_, err = file.RegisterReplica(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
 	require.NoError(t, err)
 	requireRecords := fieldtest.WriteRecords(t, file)
 	requireHooks := writeResetHooks(t, file)
 	require.NoError(t, file.Close())
 
-	cfg := postgres.Config{URL: pgtest.Database(t), MemoryPath: marker, MaxConns: 4, MaxTTL: storetest.MaxTTL, MaxPause: time.Minute}
+	cfg := postgres.Config{URL: pgtest.Database(t), MarkerPath: marker, MaxConns: 4, MaxTTL: storetest.MaxTTL, MaxPause: time.Minute}
 	from, err := sqlite.OpenMoveSource(t.Context(), path, marker)
 	require.NoError(t, err)
 	defer from.Close()

@@ -57,28 +57,28 @@ func AtOnce() time.Time { return time.Unix(1, 0).UTC() }
 // beside the first ones.
 const OverdueLimit = 256
 
-// Place is the part of a scope's queue that a request is in.
-type Place string
+// QueueSection is the part of a scope's queue that a request is in.
+type QueueSection string
 
 // The places.
 const (
-	PlaceNext   Place = "next"   // served in queue order
-	PlaceParked Place = "parked" // keeps its position, but is skipped until this scope unparks it
-	PlaceAside  Place = "aside"  // skipped until another scope unparks it
-	PlacePast   Place = "past"   // it no longer waits
+	SectionNext   QueueSection = "next"   // served in queue order
+	SectionParked QueueSection = "parked" // keeps its position, but is skipped until this scope unparks it
+	SectionAside  QueueSection = "aside"  // skipped until another scope unparks it
+	SectionPast   QueueSection = "past"   // it no longer waits
 )
 
-// PlaceOf returns the part that w is in, of the queue of one of its scopes.
-func PlaceOf(w waitqueue.Waiter, of scope.Scope) Place {
+// SectionOf returns the part that w is in, of the queue of one of its scopes.
+func SectionOf(w waitqueue.Waiter, of scope.Scope) QueueSection {
 	switch {
 	case w.State != waitqueue.Waiting:
-		return PlacePast
+		return SectionPast
 	case w.Parked == "":
-		return PlaceNext
+		return SectionNext
 	case w.ParkedBy == of:
-		return PlaceParked
+		return SectionParked
 	}
-	return PlaceAside
+	return SectionAside
 }
 
 // Stand appends a loaded waiter to the queue of a scope.

@@ -19,7 +19,7 @@ type Recovery interface {
 	TransactCounted(ctx context.Context, b Batch, decide func(Loaded) (Changes, error)) (commit int64, err error)
 	// ReadRoster reads one snapshot. It also works on an older copy of the database.
 	ReadRoster(ctx context.Context) (Roster, error)
-	// ChangeRoster reads the roster under a lock that excludes Enlist and other changes. It writes
+	// ChangeRoster reads the roster under a lock that excludes RegisterReplica and other changes. It writes
 	// Membership, Joins and CheckIn of the rows that change returns, and raises their Commits.
 	ChangeRoster(ctx context.Context, change func(Roster) []ReplicaRow) error
 }
@@ -46,17 +46,17 @@ type ReplicaRow struct {
 	Joins      int64 // how often it has asked for admission again
 	Commits    int64
 	RenewedAt  time.Time
-	CheckIn    string // what it or its successor has told the recovery in progress; Enlist clears it with a new generation
+	CheckIn    string // what it or its successor has told the recovery in progress; RegisterReplica clears it with a new generation
 }
 
 // Roster is the rows of all replicas, with the history that they were read from.
 type Roster struct {
-	Standing              // Now, Generation, Identity and Domains
-	Registered   Identity // of the database at the last Enlist
-	Replicas     []ReplicaRow
-	Acknowledged int64 // commits of this process, counted before the read
+	ReplicaStatus          // Now, Generation, Identity and Domains
+	Registered    Identity // of the database at the last RegisterReplica
+	Replicas      []ReplicaRow
+	Acknowledged  int64 // commits of this process, counted before the read
 	// Ended is the replica that wrote the restore marker of this process, if that is known to have ended.
-	// Only ReadRoster sets it, and only before the first Enlist.
+	// Only ReadRoster sets it, and only before the first RegisterReplica.
 	Ended string
 }
 
@@ -67,7 +67,7 @@ type Recovered struct {
 }
 
 // DataLosses keeps whose reports are missing since the last data loss (DESIGN 5.9). Every store of this
-// module implements it, and returns the same value in Standing. Without it, a scope that the store has
+// module implements it, and returns the same value in ReplicaStatus. Without it, a scope that the store has
 // never granted waits for no node, and no restore waits for an operator.
 type DataLosses interface {
 	// ReadDataLoss returns nil if the store has never lost data.
@@ -79,7 +79,7 @@ type DataLosses interface {
 // NewDataLoss returns the data loss that inc declares. st has the one before it. earlier is the result of
 // EarliestOpenLoss. The nodes that an earlier one waits for may have been silent for any time, so this one
 // then excuses none.
-func NewDataLoss(inc Incarnation, st Standing, earlier time.Time) *lease.DataLoss {
+func NewDataLoss(inc Incarnation, st ReplicaStatus, earlier time.Time) *lease.DataLoss {
 	d := &lease.DataLoss{At: st.Now.UTC().Truncate(time.Microsecond), AllTenants: true}
 	isRestore := !st.Failover
 	d.NeedsOperator = isRestore || inc.NeedsOperator || st.DataLoss.IsManual()
@@ -102,7 +102,7 @@ func DeferIdleScopes(d *lease.DataLoss, raised epoch.Generation, sites domain.St
 }
 
 // EarliestOpenLoss returns the time of the earliest data loss that still waits for a report, or zero.
-// openLossAt is the result of Loaded.OpenCut.
+// openLossAt is the result of Loaded.OpenDataLoss.
 func EarliestOpenLoss(last *lease.DataLoss, openLossAt time.Time) time.Time {
 	if last.IsOpen() && (openLossAt.IsZero() || last.At.Before(openLossAt)) {
 		return last.At
@@ -112,7 +112,7 @@ func EarliestOpenLoss(last *lease.DataLoss, openLossAt time.Time) time.Time {
 
 // ClockSteps tells every replica of a step of the store's clock that one of them has seen (DESIGN 4.2).
 // The others miss a step that is undone between two of their readings. A store that several replicas
-// share implements it, reports the count in Loaded and Standing, and honours lease.Beat.NotBefore.
+// share implements it, reports the count in Loaded and ReplicaStatus, and honours lease.Beat.NotBefore.
 type ClockSteps interface {
 	// CountClockStep adds one to the count, and returns the new count.
 	CountClockStep(ctx context.Context) (int64, error)
@@ -166,9 +166,9 @@ func (s Silence) Longest(inc Incarnation, now time.Time, lost bool) time.Duratio
 	return longest
 }
 
-// CheckMemory checks a restore marker. It fails unless the text of the file is a marker, or what a
+// CheckMarker checks a restore marker. It fails unless the text of the file is a marker, or what a
 // power loss can leave of one: its beginning, and zeros. A store replaces no other file.
-func CheckMemory(file string, text []byte) error {
+func CheckMarker(file string, text []byte) error {
 	const begins = `{"authority":`
 	text = bytes.TrimRight(text, "\x00")
 	if bytes.HasPrefix(text, []byte(begins)) || bytes.HasPrefix([]byte(begins), text) {

@@ -8,16 +8,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Promises lists reservations, freezes and drains for operators. A transaction finds those that it
+// Reservations lists reservations, freezes and drains for operators. A transaction finds those that it
 // needs in Loaded.
-type Promises interface {
-	// Promises lists them, those that are alive first, then newest first. Their
+type Reservations interface {
+	// ListReservations lists them, those that are alive first, then newest first. Their
 	// states are the stored ones: reservation.At returns the state at a given time.
-	Promises(ctx context.Context, f PromiseFilter) ([]reservation.Reservation, error)
+	ListReservations(ctx context.Context, f ReservationFilter) ([]reservation.Reservation, error)
 }
 
-// PromiseFilter selects reservations, freezes and drains. Zero fields select everything.
-type PromiseFilter struct {
+// ReservationFilter selects reservations, freezes and drains. Zero fields select everything.
+type ReservationFilter struct {
 	ID     string
 	Tenant string
 	Kind   reservation.Kind

@@ -31,14 +31,14 @@ type Sites interface {
 
 // SiteRecords is what ReadSites found.
 type SiteRecords struct {
-	Standing // Now, Generation, Identity, Domains, Longest, Pausing, and CutAt without any doubt
-	State    domain.State
-	Heard    map[string]time.Time // by site
+	ReplicaStatus // Now, Generation, Identity, Domains, Longest, Pausing, and DataLossAt without any doubt
+	State         domain.State
+	Heard         map[string]time.Time // by site
 }
 
 // SiteChange replaces the value that was read.
 type SiteChange struct {
-	Read    Standing
+	Read    ReplicaStatus
 	Version string
 	State   domain.State
 	Audit   []lease.Audit

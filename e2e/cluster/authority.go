@@ -88,7 +88,7 @@ func (a *Authority) Restart(ctx context.Context) error {
 // that is written into dir.
 func (a *Authority) issueNodeCredentials(node, dir string, tenants []string) (map[string]any, error) {
 	if a.ca == nil {
-		return map[string]any{"people_address": a.People, "ca_file": a.CA, "join_token_file": a.JoinTokenFile}, nil
+		return map[string]any{"people_address": a.OperatorAPI, "ca_file": a.CA, "join_token_file": a.JoinTokenFile}, nil
 	}
 	certFile, keyFile, err := a.Certify(node, dir, tenants...)
 	if err != nil {

@@ -60,7 +60,7 @@ func (a *Authority) writeConfig(c Serving) error {
 		return err
 	}
 	a.Nodes = "127.0.0.1:" + ports[0]
-	a.People = "127.0.0.1:" + ports[1]
+	a.OperatorAPI = "127.0.0.1:" + ports[1]
 	a.Ops = "127.0.0.1:" + ports[2]
 	if err := a.writeKeys(c.Of, c.Address); err != nil {
 		return err
@@ -73,15 +73,15 @@ func (a *Authority) writeConfig(c Serving) error {
 	if c.PostgresURL != "" {
 		store = map[string]any{"kind": "postgres", "url": c.PostgresURL, "listen_url": c.ListenURL}
 	}
-	store["memory_path"] = filepath.Join(a.MemoryDir(), "outside.db")
-	if err := errors.Join(os.MkdirAll(a.StoreDir(), 0o700), os.MkdirAll(a.MemoryDir(), 0o700)); err != nil {
+	store["memory_path"] = filepath.Join(a.MarkerDir(), "outside.db")
+	if err := errors.Join(os.MkdirAll(a.StoreDir(), 0o700), os.MkdirAll(a.MarkerDir(), 0o700)); err != nil {
 		return err
 	}
 	hash := sha256.Sum256(token)
 	file := func(name string) string { return filepath.Join(a.dir(), name) }
 	config := map[string]any{
 		"store":            store,
-		"listen":           map[string]any{"nodes": "0.0.0.0:" + ports[0], "people": a.People, "ops": a.Ops},
+		"listen":           map[string]any{"nodes": "0.0.0.0:" + ports[0], "people": a.OperatorAPI, "ops": a.Ops},
 		"tls":              map[string]any{"certificate": file("server.pem"), "key": file("server-key.pem"), "ca": file("ca.pem")},
 		"signing":          map[string]any{"key_file": file("signing.pem")},
 		"receipt_key_file": file("receipt.key"), "policy": c.Policy, "log": map[string]any{"format": "console"},
@@ -102,8 +102,8 @@ func (a *Authority) writeConfig(c Serving) error {
 // StoreDir has the files of the embedded store of a served authority.
 func (a *Authority) StoreDir() string { return filepath.Join(a.dir(), "store") }
 
-// MemoryDir has what a served authority remembers outside its database.
-func (a *Authority) MemoryDir() string { return filepath.Join(a.dir(), "memory") }
+// MarkerDir has what a served authority remembers outside its database.
+func (a *Authority) MarkerDir() string { return filepath.Join(a.dir(), "memory") }
 
 // SiteSection is the section `site` that makes a served authority a site of this name.
 func (a *Authority) SiteSection(name string) map[string]any {
@@ -128,7 +128,7 @@ func (a *Authority) writeKeys(of *Authority, address net.IP) error {
 				return err
 			}
 		}
-		return writeYAML(a.OperatorConfig, map[string]any{"address": a.People, "ca": a.CA, "token_file": a.AdminTokenFile})
+		return writeYAML(a.OperatorConfig, map[string]any{"address": a.OperatorAPI, "ca": a.CA, "token_file": a.AdminTokenFile})
 	}
 	ca, err := identity.NewCA(time.Now(), identity.DefaultTrustDomain)
 	if err != nil {
@@ -151,7 +151,7 @@ func (a *Authority) writeKeys(of *Authority, address net.IP) error {
 		os.WriteFile(file("receipt.key"), []byte(hex.EncodeToString(receipt[:])), 0o600),
 		writeKeyFile(file("signing.pem")), writeKeyFile(file("site.pem")),
 		os.WriteFile(a.AdminTokenFile, []byte(rand.Text()), 0o600),
-		writeYAML(a.OperatorConfig, map[string]any{"address": a.People, "ca": a.CA, "token_file": a.AdminTokenFile}),
+		writeYAML(a.OperatorConfig, map[string]any{"address": a.OperatorAPI, "ca": a.CA, "token_file": a.AdminTokenFile}),
 	)
 }
 

@@ -101,7 +101,7 @@ For operator commands:
   export PATH=%s:$PATH
   export FORGEYARD_CONFIG=%s
   export FORGEYARD_SOCKET=%s
-`, s.authority.People, s.authority.Ops, s.authority.People, s.authority.AdminTokenFile, s.a.Socket, s.b.Socket,
+`, s.authority.OperatorAPI, s.authority.Ops, s.authority.OperatorAPI, s.authority.AdminTokenFile, s.a.Socket, s.b.Socket,
 		to.Plans, to.Board, board, s.opts.Bin, s.authority.OperatorConfig, s.a.Socket)
 }
 

@@ -160,7 +160,7 @@ func (a *authority) forceRelease(accept bool) {
 		r.Epoch = closed.Epoch
 	}
 	before := a.issued
-	if got, _, err := a.replica.People.ForceRelease(ctx, inmemory.Admin("op2"), r); accept && err == nil && got.Code != lease.Rejected {
+	if got, _, err := a.replica.Operators.ForceRelease(ctx, inmemory.Admin("op2"), r); accept && err == nil && got.Code != lease.Rejected {
 		a.accepted = before
 	}
 }
@@ -181,7 +181,7 @@ func (a *authority) failOverAlone() {
 	ctx := context.Background()
 	a.db.Restore(*a.dump, memory.FileCopy)
 	dead := a.db.Open(memory.Options{})
-	must(dead.Enlist(ctx, store.Incarnation{ID: "dead", Live: time.Hour, Joins: true}))
+	must(dead.RegisterReplica(ctx, store.Incarnation{ID: "dead", Live: time.Hour, Joins: true}))
 	a.recordError(dead.ChangeRoster(ctx, func(store.Roster) []store.ReplicaRow {
 		return []store.ReplicaRow{{ID: "dead", Membership: store.Member}}
 	}))

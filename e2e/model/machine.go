@@ -116,9 +116,9 @@ func (m *machine) nextCaller() node.Start {
 	return node.Start{
 		Keys: []ownership.Key{m.holdKey(m.asked)},
 		Request: node.Request{
-			Ask:    node.Ask{Scope: must(scope.Parse(scopeName))},
-			Wait:   m.Wait,
-			Holder: lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("job-%d-%d", m.index, m.asked)},
+			ScopeRequest: node.ScopeRequest{Scope: must(scope.Parse(scopeName))},
+			Wait:         m.Wait,
+			Holder:       lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("job-%d-%d", m.index, m.asked)},
 		},
 	}
 }

@@ -84,7 +84,7 @@ func callReplica(ctx context.Context, c *nodetest.Conn, q *request) (r node.Repl
 	case Fetch:
 		r.Set, r.Err = c.FetchSet(ctx, m.Session, m.Nonce, m.Fetch.Leases, m.Fetch.Requests)
 	case Look:
-		r.Standing, r.Err = c.Waiting(ctx, m.Look)
+		r.QueueStatus, r.Err = c.Waiting(ctx, m.Look)
 	case Learn:
 		got, err := c.Evidence(ctx, scopeName)
 		r.Evidence, r.Err = got.Effects, err

@@ -15,7 +15,7 @@ func delegationRules() []mutant {
 		{"I5: a delegation is no stray lease", "sidecar/node/leaseset.go", "n.delegations.byID[l.ID] != nil", "false", storyBreaks("delegation-outlasts-a-set", "I5")},
 		{"I5: a recall waits for the running use", delegations, `if d.use == "" {`, "if true {", storyBreaks("delegation-recall", "I5")},
 		{"I9: a waiter recalls a delegation", rule, "case c.Scope.Queued > 0:", "case false:", story("delegation-idle")},
-		{"FC-38: a request with an ordinal is no use", uses, "plain := Manner{", "plain := Manner{Ordinal: r.Ordinal, ", storyBreaks("delegation-and-an-older-build", "acknowledged")},
+		{"FC-38: a request with an ordinal is no use", uses, "plain := BasicOptions{", "plain := BasicOptions{Ordinal: r.Ordinal, ", storyBreaks("delegation-and-an-older-build", "acknowledged")},
 		{"no use begins after a recall", delegations, " || l.IsRecalled()", "", story("delegation-idle")},
 		{"an idle delegation is not busy", "sidecar/node/refusals.go", "a.Reason == lease.Recalling", "false", story("delegation-idle")},
 		{"a freeze recalls its delegations", "authority/internal/coordinator/operator/reservations.go", "a = c.recallForReservation(ctx, a)", "", storyBreaks("delegation-freeze", "acknowledged")},

@@ -33,7 +33,7 @@ func deviceRules() []mutant {
 		{"a device that has outlasted a stall counts", passing, " || hasOutlastedStall", " || hasOutlastedStall && false", "./authority/inmemory -run=TestPassing_StallsASession"},
 		{"only a pass that needs it ends a stall", passing, "endsStall := needsStall && ", "endsStall := (needsStall || isTaken) && ", "./authority/inmemory -run=TestPassing_EndsAStallWhile"},
 		{"each stall is longer", passing, "p.Stalls++", "", "./authority/inmemory -run=TestPassing_EndsEachStall"},
-		{"the end of a stall is due", decide + "devicepassing.go", "s.tx.scheduleQueueCheck(w.Asks[0].Scope, inventory.FindEndOfStall(waiter))", "", "./authority/inmemory -run=TestPassing_EndsEachStall"},
+		{"the end of a stall is due", decide + "devicepassing.go", "s.tx.scheduleQueueCheck(w.ScopeRequests[0].Scope, inventory.FindEndOfStall(waiter))", "", "./authority/inmemory -run=TestPassing_EndsEachStall"},
 		{"parallel jobs of one lineage are no deadlock", "shared/rules/waitqueue/deadlock.go", " || slices.ContainsFunc(g.byScope[d], w.IsPeerOf)", "", story("devices-one-pipeline")},
 		{"FC-107: a request for any device can be part of a cycle", "shared/rules/waitqueue/deadlock.go", "w.AsksForDevices() && g.blockingDevice != nil", "false", story("devices-deadlock")},
 		{"I9: a lost follow-up leaves its device due", decide + "queue.go", "appendMissing(queued, s.devices.listDueDevices()...)", "queued", lab},

@@ -8,8 +8,8 @@ func endingGuards() []mutant {
 		forward, wrap      = "sidecar/internal/egress/forward/", "sidecar/internal/cli/wrap/"
 		forwarder, command = "./sidecar/internal/egress/forward -run=", "./sidecar/cmd/forgeyard -run="
 
-		keptFile, keptFileTests        = "sidecar/internal/storage/storedrelease/storedrelease.go", "./sidecar/internal/storage/storedrelease -run=TestRead_"
-		keptReleases, keptReleaseTests = "sidecar/internal/localapi/storedreleases.go", "./sidecar/internal/localapi -run=TestKeptReleases_"
+		keptFile, keptFileTests            = "sidecar/internal/storage/storedrelease/storedrelease.go", "./sidecar/internal/storage/storedrelease -run=TestRead_"
+		storedReleases, storedReleaseTests = "sidecar/internal/localapi/storedreleases.go", "./sidecar/internal/localapi -run=TestStoredReleases_"
 	)
 	return []mutant{
 		{"an ssh session that its server ends is unknown", forward + "observed.go", " || isEndOfSSH {", " || isEndOfSSH && false {", forwarder + "TestSSH_IsDone"},
@@ -55,11 +55,11 @@ func endingGuards() []mutant {
 		{"a damaged release is none", keptFile, "case !hasValidChecksum(content, key):", "case len(content) < sha256.Size:", keptFileTests},
 		{"the release of another hold is none", keptFile, "append([]byte(holdKey), release...)", "release", keptFileTests},
 		{"the release of another user is none", keptFile, " || owner != os.Geteuid() {", " || owner < 0 {", keptFileTests},
-		{"a kept release has its cancel", keptReleases, "retractStreams(k.Effects, lease, release)", "_ = lease", command + "TestKeptRelease_HasItsCancel"},
-		{"a kept cancel counts for later members", keptReleases, " || hasMember(other, h)", "", keptReleaseTests},
-		{"a kept cancel counts for earlier members", keptReleases, " || hasMember(h, other)", "", keptReleaseTests},
-		{"a cancel that the journal may have forgotten blocks", keptReleases, "> maxCancelAge }", "> 2*maxCancelAge }", keptReleaseTests},
-		{"a kept cancel is on disk before its release", keptReleases, "k.Effects.Flush(context.Background()); err != nil {", "k.Effects.Flush(context.Background()); err != nil && false {", keptReleaseTests},
+		{"a kept release has its cancel", storedReleases, "retractStreams(k.Effects, lease, release)", "_ = lease", command + "TestStoredRelease_HasItsCancel"},
+		{"a kept cancel counts for later members", storedReleases, " || hasMember(other, h)", "", storedReleaseTests},
+		{"a kept cancel counts for earlier members", storedReleases, " || hasMember(h, other)", "", storedReleaseTests},
+		{"a cancel that the journal may have forgotten blocks", storedReleases, "> maxCancelAge }", "> 2*maxCancelAge }", storedReleaseTests},
+		{"a kept cancel is on disk before its release", storedReleases, "k.Effects.Flush(context.Background()); err != nil {", "k.Effects.Flush(context.Background()); err != nil && false {", storedReleaseTests},
 	}
 }
 

@@ -13,7 +13,7 @@ func recoveryRules() []mutant {
 			err := e.registerReplica(ctx, inc, storeclock.NoCause)`
 	)
 	return []mutant{
-		{"a recovery raises the generation", "authority/store/restorecheck/dataloss.go", "if f.Others == 0 || isSuspected {", "if f.Others == 0 || st.Cut || isSuspected && false {", storyBreaks("failover-after-an-unanswered-grant", "I2")},
+		{"a recovery raises the generation", "authority/store/restorecheck/dataloss.go", "if f.Others == 0 || isSuspected {", "if f.Others == 0 || st.MayHaveLostData || isSuspected && false {", storyBreaks("failover-after-an-unanswered-grant", "I2")},
 		{"a failover with data loss skips the generations of a lost replica", "authority/store/restorecheck/dataloss.go", "seen = max(seen, st.Generation) + unseenRaises", "", storyBreaks("failover-unseen-newcomer", "I2")},
 		{"a recovery begins an expiry pause", dir + "register.go", "else if otherTimeline {", "else if otherTimeline && false {", storyBreaks("failover-loses-heartbeats", "I5")},
 		{"a new timeline renews no session before its recovery", dir + "heartbeat.go", "e.observeStoreReading(got.Identity,", "e.observeStoreReading(e.History().Identity,", storyBreaks("failover-renews-nothing-meanwhile", "I5")},

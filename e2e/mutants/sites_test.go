@@ -29,7 +29,7 @@ func siteRules() []mutant {
 		{"S4: every start is noticed", "authority/internal/sites/service.go", "if err != nil || (!down && !r.Stale()) {", "if err != nil || !r.Stale() {\ns.cache.SetPresence(s.cache.Presence().CameBack(asked))", transcript("s4-every-start-is-noticed")},
 		{"S3: no renewals before the answer", "shared/rules/domain/map.go", " || (r.Exit == NoExit && !r.Serves(s.Site))", "", transcript("s3-no-renewals-before-the-answer")},
 		{"S2: a generation rises by the other site's word only", "shared/lease/domain.go", "return d.Generation", "return max(d.Generation, f.Generation)", transcript("s2-rises-by-the-other-sites-word")},
-		{"S5: write before answering", "authority/internal/sites/message.go", "\tif err != nil {\n\t\treturn Letter{}, err\n\t}\n\ts.recordHeardFrom(ctx, q.From)", "\tif err != nil && !a.Answers {\n\t\treturn Letter{}, err\n\t}\n\ts.recordHeardFrom(ctx, q.From)", transcript("s5-write-before-answering")},
+		{"S5: write before answering", "authority/internal/sites/message.go", "\tif err != nil {\n\t\treturn Message{}, err\n\t}\n\ts.recordHeardFrom(ctx, q.From)", "\tif err != nil && !a.Answers {\n\t\treturn Message{}, err\n\t}\n\ts.recordHeardFrom(ctx, q.From)", transcript("s5-write-before-answering")},
 		// The commit of a handover also notes that no lease is left, so this removes the check of S5 too.
 		{"S5 and S7: own holders first", "shared/rules/domain/handover.go", "case empty && r.Handover.Sealed:", "case true:", transcript("s7-own-holders-first")},
 		{"S5: forgotten holders first", "shared/rules/domain/answer.go", " || e.f.Pausing:", ":", transcript("s5-forgotten-holders-first")},

@@ -76,12 +76,12 @@ func (w *world) advanceRoundTrip(j *roundTrip) {
 		return
 	}
 	j.at = owners[0]
-	j.at.Person.Decide(story.OpenDomain{Domain: string(j.domain)})
+	j.at.Operator.Decide(story.OpenDomain{Domain: string(j.domain)})
 	scopes, nodes := j.at.Scopes(j.domain), w.nodesOf(j.at)
 	switch {
 	case len(j.granted) > 0 && j.granted[len(j.granted)-1] == j.at:
 		j.nextStep = j.at.Name + " does not hand it over"
-		j.at.Person.Decide(story.Handover{Domain: string(j.domain)})
+		j.at.Operator.Decide(story.Handover{Domain: string(j.domain)})
 	case len(scopes) == 0 || len(nodes) == 0:
 		w.noteGrantAtSite(j)
 	default:

@@ -78,7 +78,7 @@ func (w *world) applyVerb(verb story.Verb) {
 	case story.Reserve, story.ForceRelease, story.Prioritize, story.FreezeScopes, story.Drain, story.LowerOrdinal,
 		story.Handover, story.CancelHandover, story.NameStandby, story.LetGo, story.OpenDomain:
 		for _, s := range w.sites {
-			s.Person.Decide(verb)
+			s.Operator.Decide(verb)
 		}
 	case story.ListDevice, story.UnlistDevice:
 		for _, s := range w.sites {

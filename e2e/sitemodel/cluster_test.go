@@ -36,7 +36,7 @@ type cluster struct {
 	elapsed  time.Duration
 	sites    []*site
 	cut      bool
-	messages map[string]inmemory.Letter
+	messages map[string]inmemory.Message
 	nodes    []*node
 	base     epoch.Generation // transcripts count generations from here
 	judge    judge
@@ -59,7 +59,7 @@ type backup struct {
 // files are what a replica keeps on its own disk.
 type files struct {
 	restoreMarker memory.Outside
-	domains       inmemory.DomainMemory
+	domains       inmemory.DomainMarker
 }
 
 type replica struct {
@@ -77,7 +77,7 @@ type replica struct {
 
 // newCluster returns east and west, which know each other. East owns everything, without a standby.
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, ctx: t.Context(), messages: map[string]inmemory.Letter{}}
+	c := &cluster{t: t, ctx: t.Context(), messages: map[string]inmemory.Message{}}
 	for _, name := range []string{"east", "west"} {
 		s := &site{name: name, clock: clocktest.New(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))}
 		s.db = inmemory.NewDatabase(inmemory.DatabaseConfig{Now: s.clock.Now})
@@ -113,9 +113,9 @@ func (c *cluster) findSite(name string) *site {
 	return nil
 }
 
-func admin() inmemory.Person { return inmemory.Admin("admin") }
+func admin() inmemory.Operator { return inmemory.Admin("admin") }
 
-func (c *cluster) registerSite(other string, call func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) {
+func (c *cluster) registerSite(other string, call func(context.Context, inmemory.Operator, inmemory.Introduction) (inmemory.Met, error)) {
 	in := inmemory.Introduction{Name: other, Address: "https://" + other}
 	met, err := call(c.ctx, admin(), in)
 	require.NoError(c.t, err)
@@ -206,10 +206,10 @@ func (c *cluster) Hello(ctx context.Context, address string) (domain.Card, error
 	return r.Sites.Hello(ctx)
 }
 
-func (c *cluster) Ask(ctx context.Context, to domain.Peer, q inmemory.Letter) (inmemory.Letter, error) {
+func (c *cluster) Ask(ctx context.Context, to domain.Peer, q inmemory.Message) (inmemory.Message, error) {
 	r, err := c.dialSite(to.Address)
 	if err != nil {
-		return inmemory.Letter{}, err
+		return inmemory.Message{}, err
 	}
 	return r.Sites.Answer(ctx, q)
 }

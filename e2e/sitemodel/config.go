@@ -6,7 +6,7 @@ type Config struct {
 	Domains int // 1: only *; 2: users may also make acme/*; 3: and acme/environment:* inside that
 	Begin   Begin
 	Budget  Budget
-	Memory  Memory
+	Marker  Marker
 
 	SlowHolders bool // those of every site act for two ticks, not only those of east
 	// FalseWord: users take over from a site that runs. Only the order of epochs is judged, and healing.
@@ -31,12 +31,12 @@ const (
 	Joining              // east has added west, which has not joined yet
 )
 
-// Memory says what is left of the restore marker of the domains at a restore.
-type Memory uint8
+// Marker says what is left of the restore marker of the domains at a restore.
+type Marker uint8
 
 // The kinds.
 const (
-	KeptOrLost Memory = iota // both are tried
+	KeptOrLost Marker = iota // both are tried
 	Kept
 	Lost
 	Outdated  // it is as old as the backup
@@ -57,7 +57,7 @@ type Budget struct {
 	Handovers       uint8
 	Cancels         uint8 // of handovers
 	Standbys        uint8 // are named or let go
-	Letters         uint8 // questions which, like their answers, are lost or arrive late
+	Messages        uint8 // questions which, like their answers, are lost or arrive late
 	Repeats         uint8 // a letter arrives once more
-	Files           uint8 // letters that ask anew for every domain of the other site
+	Files           uint8 // messages that ask anew for every domain of the other site
 }

@@ -106,7 +106,7 @@ func (m *model) applyMove(w *world, v move) (possible bool) {
 		s.backup, s.hasBackup = s.stored.state, true
 		return possible
 	case v.kind == greets:
-		possible = !s.joined && w.sites[0].up && spend(&w.left.Letters)
+		possible = !s.joined && w.sites[0].up && spend(&w.left.Messages)
 		if possible {
 			w.postMessage(m.sendGreeting(w, v.site))
 		}
@@ -164,7 +164,7 @@ func (m *model) startSite(w *world, s uint8) bool {
 
 func (m *model) restoreSite(w *world, v move) bool {
 	switch {
-	case v.flag && m.Memory > Kept && !m.restoresSnapshot(), !v.flag && m.Memory == Kept, m.Memory == Snapshot && !m.hasWitness(w, v.site):
+	case v.flag && m.Marker > Kept && !m.restoresSnapshot(), !v.flag && m.Marker == Kept, m.Marker == Snapshot && !m.hasWitness(w, v.site):
 		return false
 	case !v.flag || !m.restoresSnapshot():
 		m.advanceClock(w)
@@ -176,7 +176,7 @@ func (m *model) restoreSite(w *world, v move) bool {
 	s.backup = 0
 	s.waited = [maxDomains]uint8{}
 	s.putBack = m.restoresSnapshot()
-	if m.Memory < Unnoticed {
+	if m.Marker < Unnoticed {
 		s.pausing = m.ttl(v.site)
 	}
 	for d := range w.top {
@@ -213,7 +213,7 @@ func (m *model) exchangeMessages(w *world, s, other uint8) bool {
 }
 
 func (m *model) sendQuestion(w *world, v move) bool {
-	left := &w.left.Letters
+	left := &w.left.Messages
 	if v.flag {
 		left = &w.left.Files
 	}

@@ -53,10 +53,10 @@ func (c *cluster) grantToNewNode(r *replica, name, scope string) (string, error)
 	}
 	n.session = a.Session.ID
 	a, _, err = r.Nodes.Acquire(c.ctx, n.caller(), inmemory.Acquisition{
-		Request: n.request(r),
-		ID:      r.NewID(),
-		Holder:  lease.Holder{Kind: lease.HolderRun, ID: name},
-		Asks:    []inmemory.Ask{{Scope: scope, Lease: r.NewID()}},
+		Request:       n.request(r),
+		ID:            r.NewID(),
+		Holder:        lease.Holder{Kind: lease.HolderRun, ID: name},
+		ScopeRequests: []inmemory.ScopeRequest{{Scope: scope, Lease: r.NewID()}},
 	})
 	if err := checkCode(a, err, lease.Acquired); err != nil {
 		return "", err

@@ -201,11 +201,11 @@ func (r *rules) meeting(c call) domain.Meeting {
 // restoreBackup lets the backup come back. newest is the state that the restore has lost.
 func (r *rules) restoreBackup(c call, newest domain.State, f domain.Facts) (domain.Change, error) {
 	backup := r.unpackState(stored{state: c.backup})
-	if r.Memory < Unnoticed {
-		f.CutAt = f.Now
+	if r.Marker < Unnoticed {
+		f.DataLossAt = f.Now
 	}
 	switch {
-	case r.Memory >= Outdated:
+	case r.Marker >= Outdated:
 		newest = backup
 	case !c.flag:
 		newest = domain.State{}

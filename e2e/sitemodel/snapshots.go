@@ -18,9 +18,9 @@ const (
 	startsPerRestore = atDataLoss
 )
 
-func (c Config) restoresSnapshot() bool { return c.Memory == Snapshot || c.Memory == SnapshotCutOff }
+func (c Config) restoresSnapshot() bool { return c.Marker == Snapshot || c.Marker == SnapshotCutOff }
 func (c Config) hasHistories() bool     { return c.Histories || c.restoresSnapshot() }
-func (c Config) hasTwoOwners() bool     { return c.FalseWord || c.Memory == SnapshotCutOff }
+func (c Config) hasTwoOwners() bool     { return c.FalseWord || c.Marker == SnapshotCutOff }
 func (w *world) startNumbers() uint8    { return startsPerRestore * w.left.Restores }
 
 // historyTable numbers histories. Number 0 is the empty one.
@@ -68,7 +68,7 @@ func (r *rules) keepHistory(c call, before, after domain.State, m *domain.Messag
 	out.dataLoss = after.Missing != 0
 	if out.dataLoss {
 		f := r.facts(c)
-		f.CutAt = f.Now
+		f.DataLossAt = f.Now
 		f.Pausing = true
 		after.History = before.History
 		after.Serial = before.Serial
@@ -104,13 +104,13 @@ func (m *model) hasWitness(w *world, s uint8) bool {
 // isGenerationHeard reports whether another site knows the highest generation that s has used for a
 // scope, and shows s the snapshot.
 func (m *model) isGenerationHeard(w *world, s uint8, d int) bool {
-	return m.Memory == Snapshot && slices.ContainsFunc(m.otherSites(s), func(o uint8) bool {
+	return m.Marker == Snapshot && slices.ContainsFunc(m.otherSites(s), func(o uint8) bool {
 		return m.viewAt(w, o).scopes[d].generation >= w.top[d].generation
 	})
 }
 
 // mustHearFirst reports whether the search keeps a site from going on without the other ones.
-func (m *model) mustHearFirst(s *site) bool { return s.putBack && m.Memory == Snapshot }
+func (m *model) mustHearFirst(s *site) bool { return s.putBack && m.Marker == Snapshot }
 
 // followSnapshot applies a data loss that a rule has noticed, and judges what a message has done.
 func (m *model) followSnapshot(w *world, c call, out result) {

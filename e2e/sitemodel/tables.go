@@ -209,7 +209,7 @@ func viewOf(s domain.State) view {
 	f := lease.Facts{Domains: s.Index()}
 	v := view{
 		renews:      f.Domains.RenewsNot() == "",
-		hasRequests: slices.ContainsFunc(s.PeerNames(), s.Wishes),
+		hasRequests: slices.ContainsFunc(s.PeerNames(), s.HasRequestFor),
 		hasUnheard:  s.Unheard != "",
 	}
 	for i, sc := range scopes {

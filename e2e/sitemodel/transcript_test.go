@@ -165,8 +165,8 @@ func faultHandlers() map[string]func(transcriptLine) {
 
 // requestHandlers are what users, nodes and the other site ask of a replica.
 func requestHandlers() map[string]func(transcriptLine) (string, error) {
-	request := func(s transcriptLine) inmemory.Wish {
-		return inmemory.Wish{Pattern: shared, Site: s.otherSite(), Reason: "transcript", Offline: true}
+	request := func(s transcriptLine) inmemory.DomainRequest {
+		return inmemory.DomainRequest{Pattern: shared, Site: s.otherSite(), Reason: "transcript", Offline: true}
 	}
 	return map[string]func(transcriptLine) (string, error){
 		`grants to (\w+)`:                 func(s transcriptLine) (string, error) { return s.grantToNewNode(s.replica, s.words[0], freeScope) },
@@ -180,7 +180,7 @@ func requestHandlers() map[string]func(transcriptLine) (string, error) {
 			return s.formatDomain(s.Sites.DismissStandby(s.ctx, admin(), shared, "transcript"))
 		},
 		"hands over": func(s transcriptLine) (string, error) {
-			return s.formatDomain(s.Sites.Handover(s.ctx, admin(), inmemory.HandoverWish{Wish: request(s), IgnorePolicies: true}))
+			return s.formatDomain(s.Sites.Handover(s.ctx, admin(), inmemory.HandoverRequest{DomainRequest: request(s), IgnorePolicies: true}))
 		},
 		"takes over":                        transcriptLine.takeOver,
 		"opens the domain":                  transcriptLine.openDomain,
@@ -232,7 +232,7 @@ func (s transcriptLine) answerMessage() (string, error) {
 }
 
 // storeMessage holds a letter until a line delivers it, and shows what it says about the domain.
-func (s transcriptLine) storeMessage(name string, l inmemory.Letter, err error) (text string, _ error) {
+func (s transcriptLine) storeMessage(name string, l inmemory.Message, err error) (text string, _ error) {
 	if err != nil {
 		return "", err
 	}
@@ -244,8 +244,8 @@ func (s transcriptLine) storeMessage(name string, l inmemory.Letter, err error) 
 		var d inmemory.Domain
 		d.Claim = e.Claim
 		text, _ = s.formatDomain(d, nil)
-		if e.Wish != "" {
-			text += ", wish " + string(e.Wish)
+		if e.Request != "" {
+			text += ", wish " + string(e.Request)
 		}
 		if e.Waits != "" {
 			text += "; no answer yet: " + e.Waits

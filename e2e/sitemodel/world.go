@@ -101,7 +101,7 @@ func (m *model) retireNonce(w *world, asker, d uint8) {
 	})
 }
 
-// renumberNonces changes each copy of a nonce of one row: first those in letters, then those that sites have answered.
+// renumberNonces changes each copy of a nonce of one row: first those in messages, then those that sites have answered.
 func (m *model) renumberNonces(w *world, asker, d uint8, to func(uint8) uint8) {
 	for i := range w.net {
 		if l := &w.net[i]; l.nonces[d] != 0 && m.asker(*l) == asker {

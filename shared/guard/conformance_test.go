@@ -137,7 +137,7 @@ func overHTTP(t *testing.T) guardtest.Subject {
 				return err
 			}
 			guard.SetHeader(r.Header, keys, m)
-			r.Header.Set(guard.HeaderSignature, authority.Vouch(keys, m))
+			r.Header.Set(guard.HeaderSignature, authority.SignToken(keys, m))
 			return answered(srv.Client().Do(r))
 		},
 		Restart:   restart,

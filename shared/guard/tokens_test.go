@@ -70,7 +70,7 @@ func TestTokens_AFurtherOneThatACheckRejectsIsIgnored(t *testing.T) {
 	authority := guardtest.NewAuthority(t)
 	sign := func(text string) string {
 		token := parseTokens(t, text)[0]
-		return text + authority.Vouch(token.Keys, token.Mark)
+		return text + authority.SignToken(token.Keys, token.Mark)
 	}
 	rejectX := func(h http.Header, _ []guard.Key, _ guard.Mark) error {
 		if h.Get(guard.HeaderLease) == "X" {

@@ -34,7 +34,7 @@ func TestFC51_AfterACutNobodyBeginsWhatANodeMayExecute(t *testing.T) {
 	requireCode(t, idempotency.Replayed, b.begin("b", "A2"))
 
 	b.loseHistory()
-	b.facts.Pause.Cut = time.Minute + lockDelay
+	b.facts.Pause.SinceDataLoss = time.Minute + lockDelay
 	requireCode(t, idempotency.Begun, b.begin("b", "A2"))
 	requireCode(t, idempotency.Running, b.remind("a", "A1"))
 }

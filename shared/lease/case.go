@@ -21,9 +21,9 @@ type Case struct {
 	Unsettled []Lease
 	Evidence  []Evidence // open and unknown effects of Unsettled
 
-	// Promises are the reservations that are alive or were consumed by a lease that has not ended,
+	// Reservations are the reservations that are alive or were consumed by a lease that has not ended,
 	// and the freezes that cover the scope.
-	Promises []reservation.Reservation
+	Reservations []reservation.Reservation
 
 	// slots is set only in the short case of a GrantBatch.
 	slots *slotIndex
@@ -32,12 +32,12 @@ type Case struct {
 // Change is what a rule wants written. Records that it does not name stay as
 // they are. Audit entries carry what operators must be able to read later.
 type Change struct {
-	Scope    *Record
-	Leases   []Lease
-	Sessions []Session
-	Audit    []Audit
-	Evidence []Evidence
-	Promises []reservation.Reservation
+	Scope        *Record
+	Leases       []Lease
+	Sessions     []Session
+	Audit        []Audit
+	Evidence     []Evidence
+	Reservations []reservation.Reservation
 }
 
 // Audit is one line of the audit log.
@@ -69,7 +69,7 @@ func (c Case) Apply(ch Change) Case {
 	c.Leases = mergeAndFilterRows(c.Leases, ch.Leases, leaseID, func(l *Lease) bool { return l.State != Ended })
 	c.Unsettled = mergeAndFilterRows(c.Unsettled, ch.Leases, leaseID, func(l *Lease) bool { return l.Unsettled })
 	c.Evidence = mergeAndFilterRows(c.Evidence, ch.Evidence, effectID, func(e *Evidence) bool { return e.Unresolved() })
-	c.Promises = mergeRows(c.Promises, ch.Promises, reservationID)
+	c.Reservations = mergeRows(c.Reservations, ch.Reservations, reservationID)
 	return c
 }
 
@@ -92,12 +92,12 @@ func filter[T any](rows []T, want func(T) bool) []T {
 // leases. So a loop over leases uses changeEach or mergeAll.
 func (ch Change) merge(later Change) Change {
 	out := Change{
-		Scope:    ch.Scope,
-		Leases:   mergeRows(ch.Leases, later.Leases, leaseID),
-		Sessions: mergeRows(ch.Sessions, later.Sessions, sessionID),
-		Audit:    slices.Concat(ch.Audit, later.Audit),
-		Evidence: mergeRows(ch.Evidence, later.Evidence, effectID),
-		Promises: mergeRows(ch.Promises, later.Promises, reservationID),
+		Scope:        ch.Scope,
+		Leases:       mergeRows(ch.Leases, later.Leases, leaseID),
+		Sessions:     mergeRows(ch.Sessions, later.Sessions, sessionID),
+		Audit:        slices.Concat(ch.Audit, later.Audit),
+		Evidence:     mergeRows(ch.Evidence, later.Evidence, effectID),
+		Reservations: mergeRows(ch.Reservations, later.Reservations, reservationID),
 	}
 	if later.Scope != nil {
 		out.Scope = later.Scope

@@ -74,7 +74,7 @@ func TestChecklist_EffectsThatDecideNothingStayUnknown(t *testing.T) {
 	b := setupCancelledJob(t, append(cutSessions(8), killedDeploy(), keyless)...)
 	b.requireFlags("")
 	r := b.reopeningWith()
-	b.applyChange(lease.ReconcileByPerson(b.facts, b.policy, b.c, r.Claim()))
+	b.applyChange(lease.ReconcileByOperator(b.facts, b.policy, b.c, r.Claim()))
 	ch, a := lease.Resolve(b.facts, b.policy, b.c, r.Resolution())
 	require.Equal(t, lease.Done, b.applyChange(ch, a).Code, a.Detail)
 	require.Equal(t, lease.Open, b.c.Scope.State)

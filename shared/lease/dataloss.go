@@ -116,11 +116,11 @@ func (l Lease) isRestored() bool {
 	return endedByDataLoss && l.Unsettled && lacksGrantDetails
 }
 
-// ReopenAfterCut opens a scope that a data loss has closed, without an operator. Call it when every
+// ReopenAfterDataLoss opens a scope that a data loss has closed, without an operator. Call it when every
 // node has reported since the data loss that rec records. A reclaimed lease does not keep it closed.
 //
 // If a job was interrupted, the scope stays blocked for that alone. The answer is Done in both cases.
-func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
+func ReopenAfterDataLoss(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	isSameLoss := c.Scope.State == Blocked && c.Scope.Forgotten && c.Scope.ForgottenAt.Equal(rec.ForgottenAt)
@@ -248,7 +248,7 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 		rec.ForgottenAt = f.Stamp()
 		return ch.merge(Change{Scope: &rec})
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, auditaction.HistoryCut, why+mayStillRun))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, auditaction.DataLoss, why+mayStillRun))
 }
 
 // forgetLease ends a lease early for a data loss. Evidence may be missing now, so a lease that relies on

@@ -76,7 +76,7 @@ func (f Facts) CloseUnseen(p Policy, r Record) Change {
 		why = f.DataLoss.Cause + mayStillRun
 	}
 	r.ForgottenAt = f.DataLoss.At
-	return f.closeScopeAsForgotten(Case{Scope: r}, Blocked, auditaction.HistoryCut, why)
+	return f.closeScopeAsForgotten(Case{Scope: r}, Blocked, auditaction.DataLoss, why)
 }
 
 // predatesDataLoss reports whether a scope has got no epoch since the last data loss, and that may have

@@ -91,15 +91,15 @@ func TestReopenAfterCut_OpensAnUnseenDeviceUnlessAReceiptHasCome(t *testing.T) {
 	b.policy.OnUncleanEnd, b.facts.DataLoss = lease.CleanAfter, &lease.DataLoss{At: start, AllTenants: true}
 	b.applyChange(b.facts.CloseUnseen(b.policy, b.c.Scope), lease.Answer{})
 	unseen := b.c.Scope
-	_, a := lease.ReopenAfterCut(b.facts, b.policy, b.c, unseen)
+	_, a := lease.ReopenAfterDataLoss(b.facts, b.policy, b.c, unseen)
 	require.Equal(t, lease.Done, a.Code)
 
 	b.applyChange(b.facts.RecordWitness(b.policy, b.c, lease.Witness{Epoch: 7, Node: "a"}), lease.Answer{})
-	_, a = lease.ReopenAfterCut(b.facts, b.policy, b.c, b.c.Scope)
+	_, a = lease.ReopenAfterDataLoss(b.facts, b.policy, b.c, b.c.Scope)
 	require.Equal(t, lease.Busy, a.Code, "it needs a reset")
 
 	b.policy.OnUncleanEnd = lease.ReconcileAfter
-	_, a = lease.ReopenAfterCut(b.facts, b.policy, b.c, unseen)
+	_, a = lease.ReopenAfterDataLoss(b.facts, b.policy, b.c, unseen)
 	require.Equal(t, lease.Busy, a.Code, "the reports were counted before the receipt")
 }
 
@@ -134,7 +134,7 @@ func TestAwaitsOperator_NothingElseOpensTheScope(t *testing.T) {
 		b.facts.DataLoss = &lease.DataLoss{At: start, AllTenants: true, NeedsOperator: isManual}
 		b.applyChange(b.facts.CloseUnseen(b.policy, b.c.Scope), lease.Answer{})
 
-		_, reopened := lease.ReopenAfterCut(b.facts, b.policy, b.c, b.c.Scope)
+		_, reopened := lease.ReopenAfterDataLoss(b.facts, b.policy, b.c, b.c.Scope)
 		require.Equal(t, isManual, reopened.Code == lease.Busy, "the reports")
 		_, isExpected := b.facts.ReopensBy(b.policy, b.c.Scope)
 		require.Equal(t, !isManual, isExpected, "a request waits")

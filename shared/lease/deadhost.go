@@ -44,8 +44,8 @@ func (f Facts) RecordDeadHost(p Policy, c Case, mustClose bool, standInID string
 
 // isIdleInService reports whether a scope is open, and nobody holds it or may use it by hand.
 func (f Facts) isIdleInService(p Policy, c Case) bool {
-	isGivenToPerson := slices.ContainsFunc(c.Promises, func(r reservation.Reservation) bool {
+	isGivenToOperator := slices.ContainsFunc(c.Reservations, func(r reservation.Reservation) bool {
 		return r.Kind != reservation.Freeze && f.IsInForce(r)
 	})
-	return f.EffectiveRecord(p, c.Scope).State == Open && len(c.Leases) == 0 && !isGivenToPerson
+	return f.EffectiveRecord(p, c.Scope).State == Open && len(c.Leases) == 0 && !isGivenToOperator
 }

@@ -31,7 +31,7 @@ func (b *testbed) requireCheck() {
 	b.t.Helper()
 	require.Equal(b.t, lease.Blocked, b.waitOutBlock(time.Hour))
 	r := lease.ReopenRequest{LeaseID: "R1", Finding: lease.ResolveRequest{Actor: "person:kim", Seen: "the rollout has ended"}}
-	b.applyChange(lease.ReconcileByPerson(b.facts, b.policy, b.c, r.Claim()))
+	b.applyChange(lease.ReconcileByOperator(b.facts, b.policy, b.c, r.Claim()))
 	b.applyChange(lease.Resolve(b.facts, b.policy, b.c, r.Resolution()))
 	require.Equal(b.t, lease.Open, b.c.Scope.State)
 }

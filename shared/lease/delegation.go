@@ -72,7 +72,7 @@ func (f Facts) findDelegationObstacle(p Policy, c Case) string {
 		return "the policy does not allow it"
 	case c.Scope.Queued > 0:
 		return "a request waits"
-	case slices.ContainsFunc(c.Promises, func(r reservation.Reservation) bool { return r.State.Alive() }):
+	case slices.ContainsFunc(c.Reservations, func(r reservation.Reservation) bool { return r.State.Alive() }):
 		return "the scope is frozen, drained or reserved"
 	case f.Domains != nil && f.BarredForLong(c.Scope.Scope.String()) != nil:
 		return "its domain may change its site"

@@ -48,7 +48,7 @@ func TestADelegationIsRenewedUnlessSomethingIsInItsWay(t *testing.T) {
 		"recalled":    func(b *testbed) { b.applyChange(b.facts.Recall(b.c, "reload"), lease.Answer{}) },
 		"last epochs": func(b *testbed) { b.c.Scope.Epoch = 4<<epoch.CounterBits - 10 },
 		"later freeze": func(b *testbed) {
-			b.c.Promises = []reservation.Reservation{{Kind: reservation.Freeze, State: reservation.Pending, StartsAt: start.Add(time.Minute), ExpiresAt: start.Add(time.Hour)}}
+			b.c.Reservations = []reservation.Reservation{{Kind: reservation.Freeze, State: reservation.Pending, StartsAt: start.Add(time.Minute), ExpiresAt: start.Add(time.Hour)}}
 		},
 	} {
 		b, _ := setupDelegation(t)

@@ -291,9 +291,9 @@ func (f Facts) liftedLocallyNote(r reservation.Reservation) string {
 	return ""
 }
 
-// Parcel is a part of the handover state of a domain: everything about one scope, or new freezes
+// HandoverState is a part of what a domain takes along: everything about one scope, or new freezes
 // and the end of at most one.
-type Parcel struct {
+type HandoverState struct {
 	Domain domain.Pattern
 	Nonce  string // of the request that the other site has responded to
 	From   string // the name of the other site
@@ -307,7 +307,7 @@ type Parcel struct {
 // Unpack stores a part of the handover state, before the site stores that it serves the domain. It is
 // refused unless the request with that nonce is still open, so a slow replica cannot undo what has
 // happened since the handover. A retry changes nothing.
-func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
+func Unpack(f Facts, c Case, p HandoverState) (Change, Answer) {
 	d := f.Domains.Of(string(p.Domain))
 	matchesRequest := d != nil && d.Pattern == p.Domain && d.Nonce == p.Nonce
 	if !matchesRequest || d.Serves(f.Domains.Site) {
@@ -328,7 +328,7 @@ func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
 			ch, _ = f.recordReservation(ch, c, r, Authority, auditaction.ReservationReleased(r.Kind), r.EndDetail)
 		} else {
 			// It has expired. Until that is stored, a step of the clock would put it in force again.
-			ch.Promises = append(ch.Promises, r)
+			ch.Reservations = append(ch.Reservations, r)
 		}
 	}
 	for _, r := range p.Add {
@@ -340,7 +340,7 @@ func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
 	return ch.merge(f.importOrdinal(c, p, why)), Answer{Code: Done, Epoch: c.Scope.Epoch}
 }
 
-func (f Facts) importOrdinal(c Case, p Parcel, why string) Change {
+func (f Facts) importOrdinal(c Case, p HandoverState, why string) Change {
 	before := c.Scope.OrdinalState()
 	after := p.applyToOrdinal(c)
 	if after == before {
@@ -356,7 +356,7 @@ func (f Facts) importOrdinal(c Case, p Parcel, why string) Change {
 }
 
 // applyToOrdinal returns the ordinal of the scope after the import.
-func (p Parcel) applyToOrdinal(c Case) OrdinalState {
+func (p HandoverState) applyToOrdinal(c Case) OrdinalState {
 	own := c.Scope.OrdinalState()
 	switch {
 	case p.OrdinalState != nil:

@@ -54,7 +54,7 @@ func TestDoubt_AFreezeThatSeemsOverCanBeLifted(t *testing.T) {
 	b.registerNodes("a")
 	freeze := b.freezeForAnHour()
 	b.setClockError(2 * time.Hour)
-	a := b.applyChange(lease.Unreserve(b.facts, b.policy, b.c, lease.PromiseRequest{Seen: freeze, Actor: "person:ann"}))
+	a := b.applyChange(lease.Unreserve(b.facts, b.policy, b.c, lease.ReservationRequest{Seen: freeze, Actor: "person:ann"}))
 	require.Equal(t, lease.Done, a.Code, a.Detail)
 	require.Equal(t, lease.Acquired, b.acquireLease("a", "next").Code)
 }

@@ -232,11 +232,11 @@ type PendingForce struct {
 	At, Until time.Time
 }
 
-// ForceReleaseByPeople is ForceRelease under a policy that may need two operators. It then ends the
+// ForceReleaseByOperators is ForceRelease under a policy that may need two operators. It then ends the
 // lease only if the audit lines have a pending request of another operator with the same epoch and
 // the same AcceptUnreconciled. Otherwise it records the request and answers SecondPersonNeeded.
 // A call that would change nothing needs no second operator, and goes straight to ForceRelease.
-func ForceReleaseByPeople(f Facts, p Policy, c Case, r ForceReleaseRequest, lines []Audit) (Change, Answer) {
+func ForceReleaseByOperators(f Facts, p Policy, c Case, r ForceReleaseRequest, lines []Audit) (Change, Answer) {
 	if p.ForceReleasePeople < 2 {
 		return ForceRelease(f, p, c, r)
 	}

@@ -41,7 +41,7 @@ func (x *slotIndex) add(slots []int) {
 
 // BeginGrantBatch returns nil if a decision on c may need more of its leases than their slots.
 func (f Facts) BeginGrantBatch(p Policy, c Case) *GrantBatch {
-	isPlainScope := c.Scope.State == Open && len(c.Promises) == 0 && len(c.Unsettled) == 0
+	isPlainScope := c.Scope.State == Open && len(c.Reservations) == 0 && len(c.Unsettled) == 0
 	if !isPlainScope || p.Slots() == 0 || len(c.Leases) == 0 {
 		return nil
 	}

@@ -20,7 +20,7 @@ func TestASlowReplicaUnpacksNothingOnceTheQuestionIsClosed(t *testing.T) {
 	}{{"east", "asked", true}, {"east", "asked anew", false}, {"west", "asked", false}} {
 		row := domain.Row{Claim: domain.Claim{Pattern: "acme/*", Site: c.owner}, Nonce: c.nonce}
 		f := lease.Facts{Domains: domain.State{Site: "west", Rows: []domain.Row{row}}.Index()}
-		ch, a := lease.Unpack(f, lease.Case{}, lease.Parcel{Domain: "acme/*", Nonce: "asked", From: "east", Ordinal: new(uint64(7))})
+		ch, a := lease.Unpack(f, lease.Case{}, lease.HandoverState{Domain: "acme/*", Nonce: "asked", From: "east", Ordinal: new(uint64(7))})
 		require.Equal(t, c.stored, a.Code == lease.Done, "%+v", c)
 		require.Equal(t, c.stored, ch.Scope != nil, "%+v", c)
 	}
@@ -33,7 +33,7 @@ func TestS10_TheReportsAfterACutOpenNoScopeThatATakeOverMayHaveClosed(t *testing
 		row := domain.Row{Claim: domain.Claim{Pattern: domain.Rest, Site: "west", Generation: takenOver, Unseen: unseen}}
 		f := lease.Facts{Domains: domain.State{Site: "west", Rows: []domain.Row{row}}.Index()}
 		rec := lease.Record{State: lease.Blocked, Forgotten: true, Epoch: takenOver<<epoch.CounterBits + 1} // of a reconciler
-		_, a := lease.ReopenAfterCut(f, lease.Policy{}, lease.Case{Scope: rec}, rec)
+		_, a := lease.ReopenAfterDataLoss(f, lease.Policy{}, lease.Case{Scope: rec}, rec)
 		require.Equal(t, want, a.Code, a.Detail)
 	}
 }
@@ -47,10 +47,10 @@ func TestUnpack_ExpiresAFreezeOnlyByATrustedClock(t *testing.T) {
 		f := lease.Facts{Now: now, MaxTTL: time.Minute, Pause: lease.Pause{ClockTrusted: isTrusted}}
 		f.Domains = domain.State{Site: "west", Rows: []domain.Row{row}}.Index()
 
-		ch, _ := lease.Unpack(f, lease.Case{}, lease.Parcel{Domain: "acme/*", Nonce: "asked", From: "east", Add: []reservation.Reservation{freeze}})
+		ch, _ := lease.Unpack(f, lease.Case{}, lease.HandoverState{Domain: "acme/*", Nonce: "asked", From: "east", Add: []reservation.Reservation{freeze}})
 
-		require.Len(t, ch.Promises, 1)
-		require.Equal(t, want, ch.Promises[0].State)
+		require.Len(t, ch.Reservations, 1)
+		require.Equal(t, want, ch.Reservations[0].State)
 	}
 }
 
@@ -59,8 +59,8 @@ func TestUnpack_LowersAnOrdinalOnlyIfItMay(t *testing.T) {
 	row := domain.Row{Claim: domain.Claim{Pattern: "acme/*", Site: "east"}, Nonce: "asked"}
 	f := lease.Facts{Domains: domain.State{Site: "west", Rows: []domain.Row{row}}.Index()}
 	for _, raiseOnly := range []bool{false, true} {
-		parcel := lease.Parcel{Domain: "acme/*", Nonce: "asked", From: "east", Ordinal: new(uint64(7)), RaiseOnly: raiseOnly}
-		ch, _ := lease.Unpack(f, lease.Case{Scope: lease.Record{Epoch: 5, Ordinal: 9}}, parcel)
+		handoverState := lease.HandoverState{Domain: "acme/*", Nonce: "asked", From: "east", Ordinal: new(uint64(7)), RaiseOnly: raiseOnly}
+		ch, _ := lease.Unpack(f, lease.Case{Scope: lease.Record{Epoch: 5, Ordinal: 9}}, handoverState)
 		require.Equal(t, raiseOnly, ch.Scope == nil)
 	}
 }
@@ -71,6 +71,6 @@ func TestUnpack_TakesALoweredOrdinalForNoSuccessOfTheHolder(t *testing.T) {
 	f := lease.Facts{Domains: domain.State{Site: "west", Rows: []domain.Row{row}}.Index()}
 	holder := lease.Lease{Epoch: 5, Ordinal: 8, State: lease.Live}
 	c := lease.Case{Scope: lease.Record{Epoch: holder.Epoch, Ordinal: 9}, Leases: []lease.Lease{holder}}
-	ch, _ := lease.Unpack(f, c, lease.Parcel{Domain: "acme/*", Nonce: "asked", From: "east", Ordinal: new(uint64(7))})
+	ch, _ := lease.Unpack(f, c, lease.HandoverState{Domain: "acme/*", Nonce: "asked", From: "east", Ordinal: new(uint64(7))})
 	require.Less(t, ch.Scope.OrdinalState().Epoch, holder.Epoch)
 }

@@ -14,7 +14,7 @@ func TestAcquire_AfterAFailedResetNamesTheDrainOrFreeze(t *testing.T) {
 	for kind, want := range map[reservation.Kind]lease.Reason{reservation.Drain: lease.ScopeDrained, reservation.Freeze: lease.ScopeFrozen} {
 		b := setupDeviceWithHook(t, lease.HealingHook)
 		b.releaseAfterReset("a", "L1", b.acquireAndClaim("a", "L1"), 0, "no cable")
-		b.c.Promises = []reservation.Reservation{{ID: "D", Kind: kind, State: reservation.Active}}
+		b.c.Reservations = []reservation.Reservation{{ID: "D", Kind: kind, State: reservation.Active}}
 		refusal := b.acquireLease("a", "L2")
 		require.Equal(t, want, refusal.Reason)
 		require.NotContains(t, refusal.Detail, "is retried")

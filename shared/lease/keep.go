@@ -122,7 +122,7 @@ func (f Facts) buildKeep(p Policy, before, after Case, l Lease, r KeepRequest) (
 		return Lease{}, "the scope is " + string(after.Scope.State) + ": " + after.Scope.Reason
 	}
 	until := f.Stamp().Add(min(r.For, p.LongestKeep()))
-	after.Promises = filter(after.Promises, func(other reservation.Reservation) bool { return other.Hard })
+	after.Reservations = filter(after.Reservations, func(other reservation.Reservation) bool { return other.Hard })
 	room := f.Calendar(p, after).Room(l.Units(), "", f.Stamp())
 	if room.Closed != nil {
 		return Lease{}, "the scope is " + room.Closed.String()
@@ -226,7 +226,7 @@ func (c Case) findKeepFor(r AcquireRequest) (found Lease, ok bool) {
 func (c Case) withoutKeep(p Policy, k Lease, r AcquireRequest) Case {
 	c.Leases = filter(c.Leases, func(l Lease) bool { return l.ID != k.ID })
 	if r.unitsNeeded(p) <= k.Units() {
-		c.Promises = filter(c.Promises, func(other reservation.Reservation) bool {
+		c.Reservations = filter(c.Reservations, func(other reservation.Reservation) bool {
 			isSoft := other.Kind == reservation.Units && !other.Hard
 			waitsForPipeline := isSoft && other.ID != r.Reservation && other.Lease == ""
 			return !waitsForPipeline

@@ -156,7 +156,7 @@ func TestTheNextJobPassesASoftReservationAndNoFreeze(t *testing.T) {
 	b, _ := setupWithKeep(t)
 	b.reserveForAnHour(0)
 	freeze := reservation.Reservation{ID: "F", Kind: reservation.Freeze, On: "acme/*", Owner: "oncall-1", State: reservation.Active, StartsAt: start, ExpiresAt: start.Add(time.Minute)}
-	b.c.Promises = append(b.c.Promises, freeze)
+	b.c.Reservations = append(b.c.Reservations, freeze)
 
 	require.Equal(t, lease.ScopeFrozen, b.startJob("b", "apply", pipeline, ifKept).Reason)
 	b.advanceClockAndRenew(time.Minute)
@@ -170,7 +170,7 @@ func TestAKeepEndsWhenItsScopeCloses(t *testing.T) {
 	b.releaseAndKeep(b.startJob("a", "plan", pipeline, nil).Lease, time.Hour, nil)
 	b.releaseLease("b", "other", b.acquireAndClaim("b", "other"), lease.Released, 1)
 
-	a := b.applyChange(lease.ReconcileByPerson(b.facts, b.policy, b.c, lease.ReconcileRequest{Actor: "person:op2", LeaseID: "look", For: time.Hour}))
+	a := b.applyChange(lease.ReconcileByOperator(b.facts, b.policy, b.c, lease.ReconcileRequest{Actor: "person:op2", LeaseID: "look", For: time.Hour}))
 	require.Equal(t, lease.Acquired, a.Code, "the reconciler does not wait for the keep")
 	require.Equal(t, lease.ScopeClosed, b.ended["keep-plan"].EndReason)
 }

@@ -41,7 +41,7 @@ func TestALostGrantReplacesItsPredecessor(t *testing.T) {
 	b.passTimeInPause(maxTTL + lockDelay)
 	b.sendHeartbeat("a", 0)
 	b.sendHeartbeat("b", 0)
-	require.Equal(t, lease.Done, b.applyChange(lease.ReopenAfterCut(b.facts, b.policy, b.c, b.c.Scope)).Code)
+	require.Equal(t, lease.Done, b.applyChange(lease.ReopenAfterDataLoss(b.facts, b.policy, b.c, b.c.Scope)).Code)
 	require.Equal(t, lease.Busy, b.acquireLease("a", "L3").Code)
 	require.Equal(t, lease.Done, b.releaseLease("b", "L2", held.Epoch, lease.Released, 0).Code)
 	require.Equal(t, lease.Acquired, b.acquireLease("a", "L3").Code)

@@ -82,7 +82,7 @@ func ReclaimLostGrant(f Facts, p Policy, c Case, nonce string, held Lease, reser
 	made = made.merge(f.settlePredecessors(p, c.Apply(made), held))
 	used, err := f.consumeReservation(p, c, AcquireRequest{LeaseID: held.ID, Reservation: reservationID})
 	if err == nil {
-		made.Promises = append(made.Promises, used)
+		made.Reservations = append(made.Reservations, used)
 	}
 	made = made.merge(exemptFromLowering(c.Apply(made).Scope, held))
 	session := c.Apply(made).Sessions[held.Session]

@@ -43,7 +43,7 @@ func TestAReclaimedLeaseOutlastsThePauseAndItsScopeReopens(t *testing.T) {
 	b.passTimeInPause(maxTTL + lockDelay)
 	b.sendHeartbeat("a", 0)
 	b.sendHeartbeat("b", 0)
-	require.Equal(t, lease.Done, b.applyChange(lease.ReopenAfterCut(b.facts, b.policy, b.c, b.c.Scope)).Code)
+	require.Equal(t, lease.Done, b.applyChange(lease.ReopenAfterDataLoss(b.facts, b.policy, b.c, b.c.Scope)).Code)
 	require.Equal(t, lease.Busy, b.acquireLease("b", "L2").Code)
 	require.Equal(t, lease.Done, b.releaseLease("a", "L1", e, lease.Released, 0).Code)
 	require.Equal(t, lease.Acquired, b.acquireLease("b", "L2").Code)

@@ -30,10 +30,10 @@ type ReconcileRequest struct {
 	Decision    string        // see Lease.Decision
 }
 
-// ReconcileByPerson gives an operator the lease to reconcile. The lease has a new epoch, so whatever a
+// ReconcileByOperator gives an operator the lease to reconcile. The lease has a new epoch, so whatever a
 // former holder still sends is stale (DESIGN 5.9). It has no session: nothing passes a gate under it,
 // and it ends at its own limit. If the operator has the lease already, it is extended.
-func ReconcileByPerson(f Facts, p Policy, c Case, r ReconcileRequest) (Change, Answer) {
+func ReconcileByOperator(f Facts, p Policy, c Case, r ReconcileRequest) (Change, Answer) {
 	if r.For < MinReconcileFor || r.For > MaxReconcileFor {
 		detail := fmt.Sprintf("for %s: must be %s to %s", timetext.Short(r.For), timetext.Short(MinReconcileFor), timetext.Short(MaxReconcileFor))
 		return Change{}, newRejection(InvalidRequest, detail)
@@ -385,7 +385,7 @@ func MayReopen(f Facts, p Policy, c Case, r ReopenRequest) (Answer, bool) {
 				r.Epoch, describeWrongEpoch(c.Scope, r.Epoch), c.Scope.Epoch),
 		}, false
 	}
-	claimed, a := ReconcileByPerson(f, p, c, r.Claim())
+	claimed, a := ReconcileByOperator(f, p, c, r.Claim())
 	if a.Code != Acquired {
 		return a, false
 	}

@@ -38,7 +38,7 @@ func (b *testbed) accountForLease(session, id string, e epoch.Epoch, unknown int
 
 func (b *testbed) claimToReconcile(actor string) lease.Answer {
 	b.t.Helper()
-	return b.applyChange(lease.ReconcileByPerson(b.facts, b.policy, b.c, lease.ReconcileRequest{
+	return b.applyChange(lease.ReconcileByOperator(b.facts, b.policy, b.c, lease.ReconcileRequest{
 		Actor:   actor,
 		LeaseID: "R-" + actor,
 		Reason:  "on call",
@@ -269,7 +269,7 @@ func TestI1_OneEpochForTwoNodesGoesToQuarantine(t *testing.T) {
 	b.sendHeartbeat("a", 0)
 	b.settleScope()
 	require.Equal(t, lease.ScopeQuarantined, b.claimToReconcile("dev01").Reason, "not without the right to administer")
-	got := b.applyChange(lease.ReconcileByPerson(b.facts, b.policy, b.c, lease.ReconcileRequest{
+	got := b.applyChange(lease.ReconcileByOperator(b.facts, b.policy, b.c, lease.ReconcileRequest{
 		Actor:       "root",
 		LeaseID:     "R1",
 		For:         time.Hour,

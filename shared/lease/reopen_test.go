@@ -21,7 +21,7 @@ func (b *testbed) reopenScope(r lease.ReopenRequest) {
 	b.t.Helper()
 	refusal, ok := lease.MayReopen(b.facts, b.policy, b.c, r)
 	require.True(b.t, ok, refusal.Detail)
-	require.Equal(b.t, lease.Acquired, b.applyChange(lease.ReconcileByPerson(b.facts, b.policy, b.c, r.Claim())).Code)
+	require.Equal(b.t, lease.Acquired, b.applyChange(lease.ReconcileByOperator(b.facts, b.policy, b.c, r.Claim())).Code)
 	require.Equal(b.t, lease.Done, b.resolveEffects(r.Resolution()).Code)
 	require.Equal(b.t, lease.Open, b.c.Scope.State)
 	require.Empty(b.t, b.c.Leases)

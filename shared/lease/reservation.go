@@ -32,14 +32,14 @@ type ReserveRequest struct {
 func (f Facts) Calendar(p Policy, c Case) reservation.Calendar {
 	isPaused := !f.Pause.ClockTrusted && !f.isExpiryPauseOver(f.MaxTTL, f.scopeLockDelay(p))
 	cal := reservation.Calendar{
-		Capacity:  p.Slots(),
-		Overbook:  p.Overbook,
-		Promises:  c.Promises,
-		LockDelay: f.scopeLockDelay(p),
-		Longest:   p.MaxReservation,
-		Shortest:  p.MinTTL,
-		Paused:    isPaused,
-		Doubt:     f.Doubt,
+		Capacity:     p.Slots(),
+		Overbook:     p.Overbook,
+		Reservations: c.Reservations,
+		LockDelay:    f.scopeLockDelay(p),
+		Longest:      p.MaxReservation,
+		Shortest:     p.MinTTL,
+		Paused:       isPaused,
+		Doubt:        f.Doubt,
 	}
 	for _, l := range c.Leases {
 		held := reservation.Lease{
@@ -52,7 +52,7 @@ func (f Facts) Calendar(p Policy, c Case) reservation.Calendar {
 		if l.IsEnding() {
 			held.MaxUntil = l.DrainUntil
 		}
-		for _, r := range c.Promises {
+		for _, r := range c.Reservations {
 			if r.Lease == l.ID {
 				held.Promised = r.ExpiresAt
 			}
@@ -109,8 +109,8 @@ func Reserve(f Facts, p Policy, c Case, r ReserveRequest) (Change, Answer) {
 	return ch, a
 }
 
-// PromiseRequest changes a reservation, freeze or drain that its caller has read.
-type PromiseRequest struct {
+// ReservationRequest changes a reservation, freeze or drain that its caller has read.
+type ReservationRequest struct {
 	Seen  reservation.Reservation
 	Until time.Time     // its new end
 	For   time.Duration // instead of Until: so much later than before
@@ -119,7 +119,7 @@ type PromiseRequest struct {
 }
 
 // Prolong moves the end of a reservation or freeze.
-func Prolong(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
+func Prolong(f Facts, p Policy, c Case, r ReservationRequest) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	before, err := c.currentReservation(r.Seen)
@@ -145,7 +145,7 @@ func Prolong(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 
 // Unreserve releases a reservation, or lifts a freeze or drain. A retry
 // answers AlreadyEnded.
-func Unreserve(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
+func Unreserve(f Facts, p Policy, c Case, r ReservationRequest) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	before, err := c.currentReservation(r.Seen)
@@ -166,14 +166,14 @@ func Unreserve(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 
 func (f Facts) recordReservation(ch Change, c Case, r reservation.Reservation, actor, action, why string) (Change, Answer) {
 	line := Audit{At: f.Stamp(), Actor: actor, Action: action, Scope: r.On, Epoch: c.Scope.Epoch, Reason: why}
-	ch = ch.merge(Change{Promises: []reservation.Reservation{r}, Audit: []Audit{line}})
+	ch = ch.merge(Change{Reservations: []reservation.Reservation{r}, Audit: []Audit{line}})
 	return ch, Answer{Code: Done, Epoch: c.Scope.Epoch, Reservation: &r}
 }
 
 // currentReservation returns the present state of a reservation that the caller has seen. One that has
 // ended is not part of the case.
 func (c Case) currentReservation(seen reservation.Reservation) (reservation.Reservation, error) {
-	for _, r := range c.Promises {
+	for _, r := range c.Reservations {
 		if r.ID == seen.ID {
 			return r, nil
 		}
@@ -218,9 +218,9 @@ const doubtRecheckInterval = time.Minute
 func (f Facts) NextReservationChange(p Policy, c Case) time.Time {
 	hasWaiters := c.Scope.Queued > 0
 	isFreezeAlive := func(r reservation.Reservation) bool { return r.Kind == reservation.Freeze && r.State.Alive() }
-	waitsBehindFreeze := hasWaiters && slices.ContainsFunc(c.Promises, isFreezeAlive)
+	waitsBehindFreeze := hasWaiters && slices.ContainsFunc(c.Reservations, isFreezeAlive)
 	// A freeze matters to this scope only while somebody waits for it.
-	c.Promises = filter(c.Promises, func(r reservation.Reservation) bool { return hasWaiters || r.Kind != reservation.Freeze })
+	c.Reservations = filter(c.Reservations, func(r reservation.Reservation) bool { return hasWaiters || r.Kind != reservation.Freeze })
 	cal := f.Calendar(p, c)
 	next := cal.Next(f.Now)
 	sooner := func(at time.Time) {
@@ -231,10 +231,10 @@ func (f Facts) NextReservationChange(p Policy, c Case) time.Time {
 	if waitsBehindFreeze {
 		sooner(f.Now.Add(freezeRecheckInterval))
 	}
-	if f.Doubt.Exists() && len(c.Promises) > 0 {
+	if f.Doubt.Exists() && len(c.Reservations) > 0 {
 		sooner(f.Now.Add(doubtRecheckInterval))
 	}
-	if cal.Paused && len(c.Promises) > 0 {
+	if cal.Paused && len(c.Reservations) > 0 {
 		sooner(f.Now.Add(f.expiryPauseLeft(f.MaxTTL, f.scopeLockDelay(p))))
 	}
 	return next
@@ -242,7 +242,7 @@ func (f Facts) NextReservationChange(p Policy, c Case) time.Time {
 
 // restoreConsumedReservation returns the reservation that l has consumed, made valid again.
 func (f Facts) restoreConsumedReservation(c Case, l Lease) []reservation.Reservation {
-	for _, r := range c.Promises {
+	for _, r := range c.Reservations {
 		if r.Lease == l.ID {
 			return []reservation.Reservation{r.Return(l.ID, f.Earliest())}
 		}
@@ -252,13 +252,13 @@ func (f Facts) restoreConsumedReservation(c Case, l Lease) []reservation.Reserva
 
 // SettleFreeze records the start or expiry of a freeze, which is the only reservation of the case.
 func SettleFreeze(f Facts, c Case) (Change, Answer) {
-	return Change{Promises: f.Calendar(Policy{}, c).Settle("", f.Stamp())}, Answer{Code: Done}
+	return Change{Reservations: f.Calendar(Policy{}, c).Settle("", f.Stamp())}, Answer{Code: Done}
 }
 
 // settleReservations records which reservations of the scope have started or expired. It leaves out
 // freezes, which belong to no single scope.
 func (f Facts) settleReservations(p Policy, c Case) []reservation.Reservation {
-	if len(c.Promises) == 0 {
+	if len(c.Reservations) == 0 {
 		return nil
 	}
 	closed := ""
@@ -272,7 +272,7 @@ func (f Facts) settleReservations(p Policy, c Case) []reservation.Reservation {
 // checkReservations refuses work while the scope is frozen, drained, or reserved for another owner.
 // It refuses no request to reconcile or to clean.
 func (f Facts) checkReservations(p Policy, c Case, r AcquireRequest) *Answer {
-	hasNothingToCheck := len(c.Promises) == 0 && r.Reservation == ""
+	hasNothingToCheck := len(c.Reservations) == 0 && r.Reservation == ""
 	if r.Purpose != Work || hasNothingToCheck {
 		return nil
 	}
@@ -321,7 +321,7 @@ func (f Facts) preferDrainOrFreeze(p Policy, c Case, r AcquireRequest, closed *A
 // ignores them.
 func (f Facts) roomForRequest(p Policy, c Case, r AcquireRequest) reservation.Room {
 	if r.Override != "" {
-		c.Promises = filter(c.Promises, func(other reservation.Reservation) bool { return other.Kind != reservation.Freeze })
+		c.Reservations = filter(c.Reservations, func(other reservation.Reservation) bool { return other.Kind != reservation.Freeze })
 	}
 	if r.isShared() { // a calendar that the leases fill names no reservation, and leaves the refusal to them
 		c.Leases = filter(c.Leases, Lease.hasOrdinarySlot)
@@ -332,7 +332,7 @@ func (f Facts) roomForRequest(p Policy, c Case, r AcquireRequest) reservation.Ro
 // consumeReservation returns the reservation that r names as consumed by the lease of r. It fails if
 // the time of the reservation has not come. It does not change c.
 func (f Facts) consumeReservation(p Policy, c Case, r AcquireRequest) (reservation.Reservation, error) {
-	for _, own := range c.Promises {
+	for _, own := range c.Reservations {
 		if own.ID == r.Reservation {
 			return own.Consume(r.LeaseID, f.Calendar(p, c).TimeFor(own, f.Stamp()))
 		}
@@ -346,7 +346,7 @@ func (f Facts) consumeReservation(p Policy, c Case, r AcquireRequest) (reservati
 
 // describePassedLimit says for users which limit of a lease has passed.
 func (f Facts) describePassedLimit(p Policy, c Case, l Lease) string {
-	for _, r := range c.Promises {
+	for _, r := range c.Reservations {
 		if r.Hard && r.StartsAt.Add(-f.scopeLockDelay(p)).Equal(l.MaxUntil) {
 			return "it had to end: the scope is " + r.String()
 		}
@@ -358,14 +358,14 @@ func (f Facts) describePassedLimit(p Policy, c Case, l Lease) string {
 // consumes its own reservation, and audits each freeze that it overrides.
 func (f Facts) applyReservationsToLease(p Policy, c Case, r AcquireRequest, l Lease) (Lease, Change, *reservation.Reservation) {
 	var ch Change
-	if l.Purpose != Work || len(c.Promises) == 0 {
+	if l.Purpose != Work || len(c.Reservations) == 0 {
 		return l, ch, nil
 	}
 	used, err := f.consumeReservation(p, c, r)
 	if r.Reservation != "" && err == nil {
-		ch.Promises = []reservation.Reservation{used}
+		ch.Reservations = []reservation.Reservation{used}
 	}
-	for _, freeze := range c.Promises {
+	for _, freeze := range c.Reservations {
 		if r.Override != "" && freeze.Kind == reservation.Freeze && f.IsInForce(freeze) {
 			actor := string(l.Holder.Kind) + ":" + l.Holder.ID
 			reason := joinDetail(r.Override, freeze.String())

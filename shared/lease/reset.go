@@ -335,7 +335,7 @@ func (f Facts) checkMayRetryReset(c Case) *Answer {
 		return nil
 	}
 	isDrain := func(r reservation.Reservation) bool { return r.Kind == reservation.Drain && f.IsInForce(r) }
-	if slices.ContainsFunc(c.Promises, isDrain) {
+	if slices.ContainsFunc(c.Reservations, isDrain) {
 		return &Answer{Code: Rejected, Reason: ScopeDrained, Epoch: c.Scope.Epoch, Detail: "a failed reset is not retried during a drain"}
 	}
 	last := findLastEnded(failed)
@@ -351,7 +351,7 @@ func (f Facts) checkMayRetryReset(c Case) *Answer {
 // mayCheckHealth reports whether the hook may run on an open scope. Nobody else may want it, or have closed it.
 func (f Facts) mayCheckHealth(p Policy, c Case) bool {
 	isIdle := len(c.Leases) == 0 && c.Scope.Queued == 0
-	isClosed := slices.ContainsFunc(c.Promises, f.IsInForce) || f.CheckSiteMayGrant(c.Scope.Scope.String(), false) != nil
+	isClosed := slices.ContainsFunc(c.Reservations, f.IsInForce) || f.CheckSiteMayGrant(c.Scope.Scope.String(), false) != nil
 	return p.ResetHook == HealingHook && isIdle && !isClosed
 }
 

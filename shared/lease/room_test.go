@@ -34,7 +34,7 @@ func (b *testbed) requestLease(session string, r lease.AcquireRequest) lease.Ans
 }
 
 func (b *testbed) reservationByID(id string) reservation.Reservation {
-	for _, r := range b.c.Promises {
+	for _, r := range b.c.Reservations {
 		if r.ID == id {
 			return r
 		}

@@ -26,7 +26,7 @@ func setupTwoOperators(t *testing.T) *twoOperators {
 
 func (b *twoOperators) forceReleaseAs(actor string, accept bool) lease.Answer {
 	r := lease.ForceReleaseRequest{Epoch: b.epoch, Actor: actor, Reason: "reason of " + actor, AcceptUnreconciled: accept}
-	ch, a := lease.ForceReleaseByPeople(b.facts, b.policy, b.c, r, b.lines)
+	ch, a := lease.ForceReleaseByOperators(b.facts, b.policy, b.c, r, b.lines)
 	b.lines = append(b.lines, ch.Audit...)
 	return b.applyChange(ch, a)
 }

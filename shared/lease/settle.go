@@ -14,7 +14,7 @@ import (
 // within its grace stays: only a grant ends it.
 func (f Facts) Settle(p Policy, c Case) Change {
 	ch := c.changeEach(c.Leases, func(c Case, l Lease, s Session) Change { return f.settleLease(p, c, l, s) })
-	return ch.merge(Change{Promises: f.settleReservations(p, c.Apply(ch))})
+	return ch.merge(Change{Reservations: f.settleReservations(p, c.Apply(ch))})
 }
 
 func (f Facts) settleLease(p Policy, c Case, l Lease, s Session) Change {
@@ -143,7 +143,7 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		how.clean = true // Not even a process that has survived it blocks the scope.
 	}
 	if l.State == Granted {
-		ch.Promises = f.restoreConsumedReservation(c, l)
+		ch.Reservations = f.restoreConsumedReservation(c, l)
 		ch.Scope = l.returnUncheckedEnd(c.Scope)
 	}
 	isResetDue := p.isResetDueAfter(c, l, why, how)

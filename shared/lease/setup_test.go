@@ -173,5 +173,5 @@ func (b *testbed) stepClock(d time.Duration) {
 func (b *testbed) passTimeInPause(d time.Duration) {
 	b.advanceClock(d)
 	b.facts.Pause.Elapsed += d
-	b.facts.Pause.Cut += d
+	b.facts.Pause.SinceDataLoss += d
 }

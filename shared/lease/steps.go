@@ -17,7 +17,7 @@ type leaseRule func(c Case, l Lease, s Session) Change
 // with the number of holders.
 func (c Case) stepThrough(leases []Lease, rule leaseRule) iter.Seq[Change] {
 	return func(yield func(Change) bool) {
-		view := Case{Scope: c.Scope, Sessions: c.Sessions, Promises: c.Promises}
+		view := Case{Scope: c.Scope, Sessions: c.Sessions, Reservations: c.Reservations}
 		ownsSessions := false
 		for i := range leases {
 			view.Leases = leases[i : i+1 : i+1]
@@ -36,7 +36,7 @@ func (c Case) stepThrough(leases []Lease, rule leaseRule) iter.Seq[Change] {
 			for _, s := range step.Sessions {
 				view.Sessions[s.ID] = s
 			}
-			view = view.Apply(Change{Scope: step.Scope, Promises: step.Promises})
+			view = view.Apply(Change{Scope: step.Scope, Reservations: step.Reservations})
 		}
 	}
 }
@@ -59,7 +59,7 @@ func mergeAll(steps []Change) Change {
 	out.Leases = collectLatestRows(steps, func(ch Change) []Lease { return ch.Leases }, leaseID)
 	out.Sessions = collectLatestRows(steps, func(ch Change) []Session { return ch.Sessions }, sessionID)
 	out.Evidence = collectLatestRows(steps, func(ch Change) []Evidence { return ch.Evidence }, effectID)
-	out.Promises = collectLatestRows(steps, func(ch Change) []reservation.Reservation { return ch.Promises }, reservationID)
+	out.Reservations = collectLatestRows(steps, func(ch Change) []reservation.Reservation { return ch.Reservations }, reservationID)
 	return out
 }
 
@@ -80,6 +80,6 @@ func collectLatestRows[T any](steps []Change, rowsOf func(Change) []T, key func(
 }
 
 func (ch Change) isEmpty() bool {
-	rows := len(ch.Leases) + len(ch.Sessions) + len(ch.Audit) + len(ch.Evidence) + len(ch.Promises)
+	rows := len(ch.Leases) + len(ch.Sessions) + len(ch.Audit) + len(ch.Evidence) + len(ch.Reservations)
 	return ch.Scope == nil && rows == 0
 }

@@ -255,7 +255,7 @@ func TestReopenAfterTime_IsCancelledByAClaim(t *testing.T) {
 	b := setupTimed(t)
 	b.cancelJob(newReport(newCutConnection("E1"), newCutConnection("E2")))
 	require.False(t, b.c.IsCheckingTimedBlock())
-	b.applyChange(lease.ReconcileByPerson(b.facts, b.policy, b.c, lease.ReconcileRequest{Actor: "person:kim", LeaseID: "R1", For: time.Minute}))
+	b.applyChange(lease.ReconcileByOperator(b.facts, b.policy, b.c, lease.ReconcileRequest{Actor: "person:kim", LeaseID: "R1", For: time.Minute}))
 	require.True(t, b.c.IsCheckingTimedBlock())
 
 	b.advanceClock(time.Hour)

@@ -12,15 +12,15 @@ import (
 // Request describes an operation and the scopes that it needs. Empty
 // fields leave it to the policies.
 type Request struct {
-	Operation lease.Operation
-	Asks      []Ask
-	Mode      lease.Mode
-	Priority  int
-	Wait      *time.Duration // nil: as long as the policies let it; 0: not at all
+	Operation     lease.Operation
+	ScopeRequests []ScopeRequest
+	Mode          lease.Mode
+	Priority      int
+	Wait          *time.Duration // nil: as long as the policies let it; 0: not at all
 }
 
-// Ask is a scope request: a number of units of one scope; 0 is 1.
-type Ask struct {
+// ScopeRequest is a number of units of one scope; 0 is 1.
+type ScopeRequest struct {
 	Scope scope.Scope
 	Units int
 }
@@ -73,10 +73,10 @@ func Resolve(find func(scope.Scope) Found, r Request) (Resolution, error) {
 	if r.Mode != "" && !slices.Contains(lease.Modes(), r.Mode) {
 		return out, &InvalidError{"mode", string(r.Mode), "must be " + lease.ModeNames()}
 	}
-	if len(r.Asks) == 0 {
+	if len(r.ScopeRequests) == 0 {
 		return out, &InvalidError{"scopes", "", "must name at least one"}
 	}
-	for _, a := range mergeDuplicateScopes(r.Asks) {
+	for _, a := range mergeDuplicateScopes(r.ScopeRequests) {
 		f := find(a.Scope)
 		d := decideForScope(f, a, r)
 		out.Version = f.Policy.Version
@@ -90,10 +90,10 @@ func Resolve(find func(scope.Scope) Found, r Request) (Resolution, error) {
 
 // mergeDuplicateScopes merges what an operation requests twice: a workflow and the one that it
 // calls may name the same group (FC-33).
-func mergeDuplicateScopes(requests []Ask) []Ask {
+func mergeDuplicateScopes(requests []ScopeRequest) []ScopeRequest {
 	requests = slices.Clone(requests)
-	slices.SortStableFunc(requests, func(a, b Ask) int { return a.Scope.ID().Compare(b.Scope.ID()) })
-	var out []Ask
+	slices.SortStableFunc(requests, func(a, b ScopeRequest) int { return a.Scope.ID().Compare(b.Scope.ID()) })
+	var out []ScopeRequest
 	for _, a := range requests {
 		if last := len(out) - 1; last >= 0 && out[last].Scope == a.Scope {
 			out[last].Units = max(out[last].Units, a.Units)
@@ -104,7 +104,7 @@ func mergeDuplicateScopes(requests []Ask) []Ask {
 	return out
 }
 
-func decideForScope(f Found, a Ask, r Request) Decision {
+func decideForScope(f Found, a ScopeRequest, r Request) Decision {
 	k := a.Scope.Kind()
 	d := Decision{
 		Scope:        a.Scope,

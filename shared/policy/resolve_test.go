@@ -23,7 +23,7 @@ func resolve(t *testing.T, c policy.Config, r policy.Request, scopes ...string) 
 	t.Helper()
 	require.NoError(t, c.Validate())
 	for _, s := range scopes {
-		r.Asks = append(r.Asks, policy.Ask{Scope: named(t, s)})
+		r.ScopeRequests = append(r.ScopeRequests, policy.ScopeRequest{Scope: named(t, s)})
 	}
 	out, err := policy.Resolve(c.Find, r)
 	require.NoError(t, err)
@@ -61,7 +61,7 @@ func TestEachRequirementTakesWhatItNeeds(t *testing.T) {
 		"acme/environment:prod":  {Requirement: lease.Exclusive, Units: 1, Of: 1},
 		"acme/runner-fleet:big":  {Requirement: lease.Capacity, Units: 3, Of: 5},
 	} {
-		r := policy.Request{Asks: []policy.Ask{{Scope: named(t, text), Units: max(want.Units, 1)}}}
+		r := policy.Request{ScopeRequests: []policy.ScopeRequest{{Scope: named(t, text), Units: max(want.Units, 1)}}}
 		got := resolve(t, c, r).Scopes[0]
 		require.Equal(t, want, policy.Decision{Requirement: got.Requirement, Units: got.Units, Of: got.Of}, text)
 	}
@@ -109,7 +109,7 @@ func TestFC32_SomeOperationsAreNeverVictims(t *testing.T) {
 func TestFC33_WhatCallerAndCalledBothNameIsAskedForOnce(t *testing.T) {
 	t.Parallel()
 	fleet := policy.Config{Rules: []policy.Rule{{Match: "acme/runner-fleet:*", Capacity: 4}}}
-	got, err := policy.Resolve(fleet.Find, policy.Request{Asks: []policy.Ask{
+	got, err := policy.Resolve(fleet.Find, policy.Request{ScopeRequests: []policy.ScopeRequest{
 		{Scope: named(t, "acme/runner-fleet:big"), Units: 2},
 		{Scope: named(t, "acme/workflow-group:Release")},
 		{Scope: named(t, "acme/runner-fleet:BIG"), Units: 3},
@@ -143,14 +143,14 @@ func TestWhatNoScopeAdmitsIsRefusedWithItsRule(t *testing.T) {
 	t.Parallel()
 	zero := 0
 	c := policy.Config{Rules: []policy.Rule{{Match: "acme/device:*", MaxPriority: &zero, WaitTimeout: time.Minute}}}
-	scopeRequest := []policy.Ask{{Scope: named(t, "acme/device:board")}}
+	scopeRequest := []policy.ScopeRequest{{Scope: named(t, "acme/device:board")}}
 	long, minus := time.Hour, -time.Second
 	for want, r := range map[string]policy.Request{
-		`priority "1": acme/device:board allows 0 to 0 (policy.rules[0]); the key max_priority of its policy sets that limit`:      {Asks: scopeRequest, Priority: 1},
-		`priority "-1": acme/device:board allows 0 to 0 (policy.rules[0]); the key max_priority of its policy sets that limit`:     {Asks: scopeRequest, Priority: -1},
-		`wait "1h0m0s": acme/device:board allows 0s to 1m0s (policy.rules[0]); the key wait_timeout of its policy sets that limit`: {Asks: scopeRequest, Wait: &long},
-		`wait "-1s": acme/device:board allows 0s to 1m0s (policy.rules[0]); the key wait_timeout of its policy sets that limit`:    {Asks: scopeRequest, Wait: &minus},
-		`mode "fifo": must be queue, cancel-previous, reject-new, allow-parallel or latest`:                                        {Asks: scopeRequest, Mode: "fifo"},
+		`priority "1": acme/device:board allows 0 to 0 (policy.rules[0]); the key max_priority of its policy sets that limit`:      {ScopeRequests: scopeRequest, Priority: 1},
+		`priority "-1": acme/device:board allows 0 to 0 (policy.rules[0]); the key max_priority of its policy sets that limit`:     {ScopeRequests: scopeRequest, Priority: -1},
+		`wait "1h0m0s": acme/device:board allows 0s to 1m0s (policy.rules[0]); the key wait_timeout of its policy sets that limit`: {ScopeRequests: scopeRequest, Wait: &long},
+		`wait "-1s": acme/device:board allows 0s to 1m0s (policy.rules[0]); the key wait_timeout of its policy sets that limit`:    {ScopeRequests: scopeRequest, Wait: &minus},
+		`mode "fifo": must be queue, cancel-previous, reject-new, allow-parallel or latest`:                                        {ScopeRequests: scopeRequest, Mode: "fifo"},
 		`scopes "": must name at least one`: {},
 	} {
 		_, err := policy.Resolve(c.Find, r)

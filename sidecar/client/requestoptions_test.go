@@ -55,7 +55,7 @@ func TestRequestOptions_ArriveUnchangedAtTheRules(t *testing.T) {
 	var stored []waitqueue.Waiter
 	s.Authority.AsOperator(func(o sidecartest.Operator) { stored = o.ListWaiters() })
 	require.Len(t, stored, 1)
-	arrived := stored[0].Request(stored[0].Asks[0]).Options
+	arrived := stored[0].Request(stored[0].ScopeRequests[0]).Options
 	require.True(t, proto.Equal(sent, wire.ToRequestOptions(arrived)), "%+v", arrived)
 }
 

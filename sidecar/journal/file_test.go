@@ -35,7 +35,7 @@ func size(t *testing.T, cfg journal.Config) int64 {
 func TestTheFileGrowsWithWhatIsKeptOnly(t *testing.T) {
 	t.Parallel()
 	cfg, _ := still(t)
-	cfg.Keep = 200
+	cfg.MaxOutcomes = 200
 	j := open(t, cfg)
 	for i := range 4000 {
 		do(t, j, intent(fmt.Sprintf("%06d", i)))
@@ -43,10 +43,10 @@ func TestTheFileGrowsWithWhatIsKeptOnly(t *testing.T) {
 			require.NoError(t, j.Empty(t.Context()))
 		}
 		if i == 999 {
-			cfg.Keep = int(size(t, cfg)) // of the file, from here on
+			cfg.MaxOutcomes = int(size(t, cfg)) // of the file, from here on
 		}
 	}
-	require.LessOrEqual(t, size(t, cfg), int64(cfg.Keep)*3/2)
+	require.LessOrEqual(t, size(t, cfg), int64(cfg.MaxOutcomes)*3/2)
 	require.NoError(t, j.Empty(t.Context()))
 	require.Len(t, j.List(journal.Filter{}), 200)
 	_, ok := j.Find("acme/environment:prod", "git", "key-000000")

@@ -232,8 +232,8 @@ func TestSettledEffectsAreKeptUpToANumberAndAnAge(t *testing.T) {
 	cfg := config(t)
 	m := clocktest.New(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
 	cfg.Clock = m
-	cfg.Keep = 3
-	cfg.KeepFor = time.Hour
+	cfg.MaxOutcomes = 3
+	cfg.Retention = time.Hour
 	j := open(t, cfg)
 	for i := range 6 {
 		id := fmt.Sprintf("%02d", i)

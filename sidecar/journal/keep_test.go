@@ -32,7 +32,7 @@ func TestAFileThatAnotherProcessHasIsLeftAlone(t *testing.T) {
 func TestI7_RefusalsPushNoOutcomeOut(t *testing.T) {
 	t.Parallel()
 	cfg := config(t)
-	cfg.Keep, cfg.Refusals = 5, 3
+	cfg.MaxOutcomes, cfg.Refusals = 5, 3
 	j := open(t, cfg)
 	require.NoError(t, j.Begin(t.Context(), intent("01")))
 	j.Settle("01", effect.Succeeded, "", 201)

@@ -86,8 +86,8 @@ func (j *Journal) commitToStore(writes []*write, upTo wal.Position) error {
 }
 
 func (j *Journal) pruneEffects(tx *bbolt.Tx, t *tally, most int) ([]string, error) {
-	before := j.steady.Now(j.cfg.Clock.Now(), j.cfg.Clock.Boot()).Add(-j.cfg.KeepFor)
-	settled, err := pruneBucket(tx, bucketSettled, &t.Settled, j.cfg.Keep, before, most)
+	before := j.steady.Now(j.cfg.Clock.Now(), j.cfg.Clock.Boot()).Add(-j.cfg.Retention)
+	settled, err := pruneBucket(tx, bucketSettled, &t.Settled, j.cfg.MaxOutcomes, before, most)
 	if err != nil {
 		return nil, err
 	}

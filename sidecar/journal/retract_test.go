@@ -54,7 +54,7 @@ func TestRetractStreams_MakesUnknownOnlyWhatWasOpen(t *testing.T) {
 func TestRetractStreams_OutlastsPruningAndARestart(t *testing.T) {
 	t.Parallel()
 	cfg := config(t)
-	cfg.Keep = 1
+	cfg.MaxOutcomes = 1
 	j := open(t, cfg)
 	stream := intent("01")
 	stream.Key = ""

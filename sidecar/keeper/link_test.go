@@ -29,7 +29,7 @@ type outcome struct {
 	answer  lease.Answer
 	set     node.Set
 	found   node.Evidence
-	stands  node.Standing
+	stands  node.QueueStatus
 	err     error
 	untaken bool
 }
@@ -101,7 +101,7 @@ func (l *link) Evidence(ctx context.Context, scope string) (node.Evidence, error
 	return o.found, o.err
 }
 
-func (l *link) Waiting(ctx context.Context, request string) (node.Standing, error) {
+func (l *link) Waiting(ctx context.Context, request string) (node.QueueStatus, error) {
 	o := l.send(ctx, &call{place: request})
 	return o.stands, o.err
 }

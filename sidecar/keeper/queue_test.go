@@ -45,7 +45,7 @@ func (b *bench) queued(key ownership.Key) node.AcquireCommand {
 // grants are the leases that a request gets by the session's set.
 func grants(a node.AcquireCommand) []lease.Lease {
 	var out []lease.Lease
-	for _, request := range a.Asks {
+	for _, request := range a.LeaseRequests {
 		out = append(out, lease.Lease{
 			ID:        request.Lease,
 			Scope:     request.Scope,
@@ -69,7 +69,7 @@ func (b *bench) news() *call {
 	return b.link.next(fetches)
 }
 
-func (b *bench) tells(c *call, leases []lease.Lease, queueState ...node.Standing) {
+func (b *bench) tells(c *call, leases []lease.Lease, queueState ...node.QueueStatus) {
 	b.t.Helper()
 	set := node.Set{Version: b.at(), Remaining: b.budget.TTL, Waiting: queueState}
 	for _, l := range leases {
@@ -89,8 +89,8 @@ func (b *bench) over(c *call, id string, why lease.EndReason, held ...lease.Leas
 	c.set(set)
 }
 
-func queueStatus(a node.AcquireCommand, s waitqueue.State) node.Standing {
-	return node.Standing{Place: ownership.Place{Request: a.Request}, State: s}
+func queueStatus(a node.AcquireCommand, s waitqueue.State) node.QueueStatus {
+	return node.QueueStatus{Place: ownership.Place{Request: a.Request}, State: s}
 }
 
 // claim answers the next claim.
@@ -117,7 +117,7 @@ func TestAWaiterIsServedByTheSet(t *testing.T) {
 	}
 	require.Zero(t, b.link.asked(acquires), "a busy scope is asked for once")
 	b.tells(b.news(), grants(asked), queueStatus(asked, waitqueue.Granted))
-	require.Equal(t, asked.Asks[0].Lease, b.claim().Lease)
+	require.Equal(t, asked.LeaseRequests[0].Lease, b.claim().Lease)
 	require.Nil(t, b.until(key, ownership.Owned).Place)
 	b.eventually(func() bool {
 		receipts := b.cache.Receipts()
@@ -285,7 +285,7 @@ func TestFC36_ACancelAgainstAGrantIsExactlyOneOfTheTwo(t *testing.T) {
 			return b.link.asked(releases) > 0
 		}, "the lease is left behind")
 		r := b.link.next(releases)
-		require.Equal(t, asked.Asks[0].Lease, r.command.Release.Lease)
+		require.Equal(t, asked.LeaseRequests[0].Lease, r.command.Release.Lease)
 		b.done(r)
 		b.settle()
 		require.Zero(t, b.link.asked(claims))
@@ -308,7 +308,7 @@ func TestFC01_AGrantOfAnExpiredSessionIsNotTold(t *testing.T) {
 	b.advance(time.Second)
 	again := b.queued(key)
 	require.NotEqual(t, asked.Request, again.Request)
-	require.NotEqual(t, asked.Asks[0].Lease, again.Asks[0].Lease)
+	require.NotEqual(t, asked.LeaseRequests[0].Lease, again.LeaseRequests[0].Lease)
 	require.Less(t, again.Wait, time.Hour, "his patience goes on")
 	require.Zero(t, b.link.asked(claims))
 	require.Zero(t, b.link.asked(cancels), "it ended with its session")
@@ -358,7 +358,7 @@ func TestFC37_WhoWasSupersededBeforeHisClaimDoesNotAskAgain(t *testing.T) {
 		},
 		"granted and over since the last set": func(b *bench) (ownership.Key, string, *call) {
 			key, asked := b.enqueued(b.patiently())
-			return key, asked.Asks[0].Lease, b.news()
+			return key, asked.LeaseRequests[0].Lease, b.news()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -496,16 +496,16 @@ func TestFC15_AGrantIsNotClaimedForACallerThatStandsStill(t *testing.T) {
 	b.tells(b.news(), grants(asked), queueStatus(asked, waitqueue.Granted))
 	b.untilTerm(key, func(t ownership.Term) bool { return t.State == ownership.Acquiring && t.Lease != "" })
 	require.Zero(t, b.link.asked(claims), "the caller has not said that it is there")
-	b.over(b.news(), asked.Asks[0].Lease, lease.Unclaimed)
+	b.over(b.news(), asked.LeaseRequests[0].Lease, lease.Unclaimed)
 	b.until(key, ownership.Waiting)
 	b.advance(time.Second)
 	again := b.queued(key)
 	b.tells(b.news(), grants(again), queueStatus(again, waitqueue.Granted))
-	b.untilTerm(key, func(t ownership.Term) bool { return t.Lease == again.Asks[0].Lease })
+	b.untilTerm(key, func(t ownership.Term) bool { return t.Lease == again.LeaseRequests[0].Lease })
 	require.Zero(t, b.link.asked(claims))
 	require.NoError(t, b.keeper.Claim(t.Context(), key))
 	require.NoError(t, b.keeper.Claim(t.Context(), key), "a repeat changes nothing")
-	require.Equal(t, again.Asks[0].Lease, b.claim().Lease)
+	require.Equal(t, again.LeaseRequests[0].Lease, b.claim().Lease)
 	b.until(key, ownership.Owned)
 	require.Zero(t, b.link.asked(claims))
 }

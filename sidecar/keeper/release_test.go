@@ -302,7 +302,7 @@ func TestACallerThatGivesUpGetsNothing(t *testing.T) {
 	require.ErrorIs(t, <-done, context.Canceled)
 	b.eventually(func() bool { return len(b.gate.View().Holds) == 0 }, "the request is not forgotten")
 	b.version++
-	l := lease.Lease{ID: asked.command.Acquire.Asks[0].Lease, Scope: prod(t), Session: session, Epoch: 7, State: lease.Granted}
+	l := lease.Lease{ID: asked.command.Acquire.LeaseRequests[0].Lease, Scope: prod(t), Session: session, Epoch: 7, State: lease.Granted}
 	asked.answer(lease.Answer{Code: lease.Acquired, Lease: &l, Version: b.at(), Epoch: 7})
 	require.Equal(t, l.ID, b.link.next(releases).command.Release.Lease)
 }
@@ -323,7 +323,7 @@ func (b *bench) obliges() {
 			a = lease.Answer{Code: lease.Renewed, Remaining: b.budget.TTL}
 		case acquires(c):
 			at++
-			request := c.command.Acquire.Asks[0]
+			request := c.command.Acquire.LeaseRequests[0]
 			held[request.Lease] = lease.Lease{ID: request.Lease, Scope: request.Scope, Exclusive: true, Slots: []int{0}, Session: session, Node: "node-a", Epoch: epoch.Epoch(at), State: lease.Granted}
 			a = lease.Answer{Code: lease.Acquired}
 		case claims(c):
@@ -352,7 +352,7 @@ func leaseOf(c *node.Command, held map[string]lease.Lease) *lease.Lease {
 	var l lease.Lease
 	switch {
 	case c.Acquire != nil:
-		l = held[c.Acquire.Asks[0].Lease]
+		l = held[c.Acquire.LeaseRequests[0].Lease]
 	case c.Claim != nil:
 		l = held[c.Claim.Lease]
 	case c.Release != nil:

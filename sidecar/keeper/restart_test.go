@@ -171,7 +171,7 @@ func TestI9_ARequestWhoseAnswerDiedWithTheProcessIsCancelled(t *testing.T) {
 	_, _, err = b.keeper.Start(t.Context(), b.patiently())
 	require.NoError(t, err)
 	mine := b.link.next(acquires).command.Acquire.Request
-	listed := []node.Standing{
+	listed := []node.QueueStatus{
 		{Place: ownership.Place{Request: asked.Request}, State: waitqueue.Waiting, Scopes: []scope.Scope{prod(t)}},
 		{Place: ownership.Place{Request: mine}, State: waitqueue.Waiting, Scopes: []scope.Scope{prod(t)}},
 	}

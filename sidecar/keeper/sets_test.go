@@ -68,7 +68,7 @@ func TestFC92_AGrantThatWasOverIsAskedForAgain(t *testing.T) {
 	b.over(b.link.next(fetches), l.ID, lease.Unclaimed)
 	b.until(key, ownership.Waiting)
 	b.advance(time.Second)
-	require.NotEqual(t, l.ID, b.link.next(acquires).command.Acquire.Asks[0].Lease)
+	require.NotEqual(t, l.ID, b.link.next(acquires).command.Acquire.LeaseRequests[0].Lease)
 }
 
 // TestASetFromBeforeTheGrantDoesNotEndIt: it cannot have the lease yet.
@@ -95,7 +95,7 @@ func TestAGrantWhoseAnswerIsLostIsFoundInTheSet(t *testing.T) {
 	require.NoError(t, err)
 	asked := b.link.next(acquires).command.Acquire
 	b.version++
-	l := lease.Lease{ID: asked.Asks[0].Lease, Scope: asked.Asks[0].Scope, Holder: asked.Holder, Session: session, Epoch: 9, State: lease.Granted}
+	l := lease.Lease{ID: asked.LeaseRequests[0].Lease, Scope: asked.LeaseRequests[0].Scope, Holder: asked.Holder, Session: session, Epoch: 9, State: lease.Granted}
 	b.keeper.Nudged(b.at())
 	b.answerSet(l)
 	b.link.next(claims).answer(lease.Answer{Code: lease.Claimed, Lease: &l, Version: b.at(), Epoch: 9, Remaining: b.budget.TTL})

@@ -213,10 +213,10 @@ func prod(t *testing.T) scope.Scope {
 
 func (b *bench) request() node.Request {
 	return node.Request{
-		Ask:     node.Ask{Scope: prod(b.t)},
-		Holder:  lease.Holder{Kind: lease.HolderController, ID: "deployer"},
-		UID:     1000,
-		Binding: node.Binding{Stream: true},
+		ScopeRequest: node.ScopeRequest{Scope: prod(b.t)},
+		Holder:       lease.Holder{Kind: lease.HolderController, ID: "deployer"},
+		UID:          1000,
+		Binding:      node.Binding{Stream: true},
 	}
 }
 
@@ -233,7 +233,7 @@ func (b *bench) grants(r node.Request, c *call) lease.Lease {
 	b.t.Helper()
 	b.version++
 	l := lease.Lease{
-		ID:        c.command.Acquire.Asks[0].Lease,
+		ID:        c.command.Acquire.LeaseRequests[0].Lease,
 		Scope:     r.Scope,
 		Exclusive: true,
 		Slots:     []int{0},

@@ -139,7 +139,7 @@ func TestFC33_PartsOfAnOperationExcludeEachOther(t *testing.T) {
 			_, _, err := b.keeper.Start(t.Context(), r)
 			require.NoError(t, err)
 			asked := b.link.next(acquires).command.Acquire
-			require.Equal(t, database(t), asked.Asks[0].Scope)
+			require.Equal(t, database(t), asked.LeaseRequests[0].Scope)
 			require.Regexp(t, "^flow-7/.", asked.Lineage)
 			r.Scope = l.Scope
 			inner, err := b.keeper.Acquire(t.Context(), r)
@@ -159,15 +159,15 @@ func TestASetAsksOnlyForWhatItsOperationHasNot(t *testing.T) {
 	both := b.both()
 	both.Lineage, both.Parent = "flow-7", parent
 	key, asked := b.enqueued(both)
-	require.Len(t, asked.Asks, 1)
-	require.Equal(t, database(t), asked.Asks[0].Scope)
+	require.Len(t, asked.LeaseRequests, 1)
+	require.Equal(t, database(t), asked.LeaseRequests[0].Scope)
 	b.done(func() *call { b.releasing(parent); return b.link.next(releases) }()) // the lease is not held for who waits
 	b.tells(b.news(), grants(asked))
 	b.claim()
-	require.Equal(t, asked.Asks[0].Lease, b.link.next(releases).command.Release.Lease)
+	require.Equal(t, asked.LeaseRequests[0].Lease, b.link.next(releases).command.Release.Lease)
 	b.turn()
 	again := b.link.next(acquires).command.Acquire
-	require.Len(t, again.Asks, 2)
+	require.Len(t, again.LeaseRequests, 2)
 	require.NotEqual(t, l.ID, b.term(key).Lease)
 }
 

@@ -254,7 +254,7 @@ func TestARefusedSessionWithAnUnclaimedGrantRegistersAnew(t *testing.T) {
 	require.Zero(t, b.link.asked(releases), "there is nobody to release to")
 	b.returned()
 	b.advance(time.Second)
-	require.NotEqual(t, l.ID, b.link.next(acquires).command.Acquire.Asks[0].Lease)
+	require.NotEqual(t, l.ID, b.link.next(acquires).command.Acquire.LeaseRequests[0].Lease)
 }
 
 // The session is refused after a set has granted a waiting request, and before another one has

@@ -25,7 +25,7 @@ func database(t *testing.T) scope.Scope {
 // both is a request for two scopes.
 func (b *bench) both() node.Request {
 	r := b.patiently()
-	r.More = []node.Ask{{Scope: database(b.t)}}
+	r.More = []node.ScopeRequest{{Scope: database(b.t)}}
 	return r
 }
 
@@ -101,8 +101,8 @@ func TestI8_ASetOfWhichOneGrantWasOverIsAskedForAgainAsAWhole(t *testing.T) {
 	require.Equal(t, ownership.Waiting, b.until(key, ownership.Waiting).State)
 	b.advance(time.Second)
 	again := b.link.next(acquires).command.Acquire
-	require.Len(t, again.Asks, 2)
-	require.NotContains(t, []string{leases[0].ID, leases[1].ID}, again.Asks[0].Lease)
+	require.Len(t, again.LeaseRequests, 2)
+	require.NotContains(t, []string{leases[0].ID, leases[1].ID}, again.LeaseRequests[0].Lease)
 	require.Zero(t, b.link.asked(releases))
 }
 

@@ -346,7 +346,7 @@ func (n *requests) forgetCovers(r *request, c *AcquireCommand) {
 	if r != nil {
 		r.covers = noCovers
 	}
-	for _, a := range c.Asks {
+	for _, a := range c.LeaseRequests {
 		cover, exists := n.accounts.covers[a.Lease]
 		if exists && cover.Epoch == 0 {
 			n.accounts.forgetLease(a.Lease)

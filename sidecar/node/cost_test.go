@@ -60,10 +60,10 @@ func TestNothingIsLeftOfARequestThatHasEnded(t *testing.T) {
 	b := setup(t)
 	b.acquireAndRelease()
 	key := b.queueRequest()
-	require.NotZero(t, b.node.Remembered())
+	require.NotZero(t, b.node.CountEntries())
 	b.applyEvent(node.Abandon{Hold: key})
 	b.applyEvent(b.newReply(b.takeMessage(isCancel), lease.Done, nil))
-	require.Zero(t, b.node.Remembered())
+	require.Zero(t, b.node.CountEntries())
 }
 
 func withSlowFetch(c *node.Config) { c.FetchCost = 10 * time.Millisecond }

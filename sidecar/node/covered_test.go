@@ -51,7 +51,7 @@ func TestCoveredRequest_KeepsItsCoverWithoutAResponse(t *testing.T) {
 	first := b.takeMessage(isAcquire)
 	b.applyEvent(node.Reply{To: first, Err: errors.New("connection lost")})
 	b.advanceClock(time.Second)
-	require.Contains(t, b.covers, first.Command.Acquire.Asks[0].Lease)
+	require.Contains(t, b.covers, first.Command.Acquire.LeaseRequests[0].Lease)
 	require.False(t, b.takeMessage(isAcquire).Command.Acquire.Covered, "a retry costs no sync")
 }
 

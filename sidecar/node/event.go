@@ -92,12 +92,12 @@ type (
 	Denied struct{}
 	// Reply answers a Message. With Err nothing is known, except that a *MalformedError is final.
 	Reply struct {
-		To       Message
-		Answer   lease.Answer     // to Beat and Command
-		Set      Set              // to Fetch
-		Standing Standing         // to Look
-		Evidence []lease.Evidence // to Learn
-		Err      error
+		To          Message
+		Answer      lease.Answer     // to Beat and Command
+		Set         Set              // to Fetch
+		QueueStatus QueueStatus      // to Look
+		Evidence    []lease.Evidence // to Learn
+		Err         error
 	}
 )
 

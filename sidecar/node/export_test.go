@@ -1,8 +1,8 @@
 package node
 
-// Remembered counts what a node keeps about holds and requests.
-func (n *Node) Remembered() int {
-	count := n.RememberedOfSharing()
+// CountEntries counts what a node keeps about holds and requests.
+func (n *Node) CountEntries() int {
+	count := n.CountSharingEntries()
 	count += len(n.holds.byKey) + len(n.holds.byLease)
 	count += len(n.requests.byKey) + len(n.requests.byID) + len(n.requests.byCommand)
 	count += len(n.claims.unopened) + len(n.limits.pending) + len(n.quiescence.active) + len(n.resetHooks.due)
@@ -16,8 +16,8 @@ func (n *Node) Remembered() int {
 	return count
 }
 
-// RememberedOfSharing counts the entries of the indexes for shared leases.
-func (n *Node) RememberedOfSharing() int {
+// CountSharingEntries counts the entries of the indexes for shared leases.
+func (n *Node) CountSharingEntries() int {
 	turns := len(n.turns.byOccupant) + len(n.turns.byEnclosing) + len(n.turns.unconfirmed)
 	ties := len(n.ties.byProcess) + len(n.ties.byJob)
 	jobs := len(n.jobs.runs) + len(n.jobs.all) + len(n.jobs.detached)

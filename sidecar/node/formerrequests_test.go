@@ -24,19 +24,19 @@ func setupRestartedWaiter(t *testing.T) restartedWaiter {
 	require.NoError(t, err)
 	w := restartedWaiter{testBed: setup(t)}
 	w.again = node.Request{
-		Ask:       node.Ask{Scope: prod},
-		Holder:    lease.Holder{Kind: lease.HolderRun, ID: "deploy"},
-		Wait:      time.Hour,
-		CommandID: "command",
-		Binding:   node.Binding{Stream: true},
-		Manner:    node.Manner{Lineage: "build-7"},
+		ScopeRequest: node.ScopeRequest{Scope: prod},
+		Holder:       lease.Holder{Kind: lease.HolderRun, ID: "deploy"},
+		Wait:         time.Hour,
+		CommandID:    "command",
+		Binding:      node.Binding{Stream: true},
+		BasicOptions: node.BasicOptions{Lineage: "build-7"},
 	}
 	w.sendAgain()
 	m := w.takeMessage(isAcquire)
 	w.applyEvent(w.newReply(m, lease.Queued, nil))
 	w.again.FormerRequest = m.Command.Acquire.Request
 	w.again.Waited = time.Minute
-	w.grant = lease.Lease{ID: m.Command.Acquire.Asks[0].Lease, Scope: prod, Exclusive: true, Epoch: 7, State: lease.Granted}
+	w.grant = lease.Lease{ID: m.Command.Acquire.LeaseRequests[0].Lease, Scope: prod, Exclusive: true, Epoch: 7, State: lease.Granted}
 	w.restartNode()
 	return w
 }

@@ -78,7 +78,7 @@ func TestJob_HasTheLeasesInsideAndAroundARun(t *testing.T) {
 			b.releaseHold(other)
 			require.Nil(t, b.entries[run].Job, name)
 			b.releaseHold(run)
-			require.Zero(t, b.node.RememberedOfSharing(), name)
+			require.Zero(t, b.node.CountSharingEntries(), name)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 // passes the result to the caller.
 
 // usesKeep reports whether the request makes or demands a keep.
-func (m Manner) usesKeep() bool { return m.KeepFor > 0 || m.IfKept }
+func (m BasicOptions) usesKeep() bool { return m.KeepFor > 0 || m.IfKept }
 
 // decideKeep decides whether the release of h asks for a keep. The authority still refuses one after an unknown
 // outcome. Call it after interruptions.onRelease.

@@ -145,7 +145,7 @@ func (r *request) isPeerOf(other *hold) bool {
 
 // isParkedBehindPeer reports whether the authority has parked r only until its lineage releases the scope.
 // That is the one cause without a reason.
-func (r *request) isParkedBehindPeer(s *Standing) bool {
+func (r *request) isParkedBehindPeer(s *QueueStatus) bool {
 	if !r.asHeir || s.ParkedFor != lease.NoReason {
 		return false
 	}

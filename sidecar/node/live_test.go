@@ -22,7 +22,7 @@ func (b *testBed) newLiveGrant() node.Reply {
 func (b *testBed) queueAndPush(changesBetween uint64) node.News {
 	m := b.takeMessage(isAcquire)
 	b.applyEvent(b.newReply(m, lease.Queued, nil))
-	scopeRequest := m.Command.Acquire.Asks[0]
+	scopeRequest := m.Command.Acquire.LeaseRequests[0]
 	at := time.Unix(1000, 0)
 	b.version.Version += changesBetween + 1
 	l := &lease.Lease{
@@ -96,7 +96,7 @@ func TestFC15_ALiveGrantThatItsCallerDoesNotTakeGoesBack(t *testing.T) {
 	b, key := setup(t), ownership.NewKey()
 	s, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
-	b.applyEvent(node.Start{Keys: []ownership.Key{key}, Request: node.Request{Ask: node.Ask{Scope: s}, Wait: time.Hour, Claims: true}})
+	b.applyEvent(node.Start{Keys: []ownership.Key{key}, Request: node.Request{ScopeRequest: node.ScopeRequest{Scope: s}, Wait: time.Hour, Claims: true}})
 	b.applyEvent(b.queueAndPush(0))
 	require.Equal(t, ownership.Acquiring, b.currentTerm(key).State)
 	require.False(t, b.hasPending(isRelease))

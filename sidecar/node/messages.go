@@ -47,7 +47,7 @@ type Set struct {
 	Leases    []SetLease
 	Ended     []Ended
 	Owed      []lease.Lease // this node's leases that have ended uncleanly and are not settled
-	Waiting   []Standing    // requests of the session that wait, and those asked for that the authority knows
+	Waiting   []QueueStatus // requests of the session that wait, and those asked for that the authority knows
 	History   string        // opaque; the same in two sets if the store has lost no data between them. Empty: not known
 }
 
@@ -64,8 +64,8 @@ type Ended struct {
 	Successor *lease.Summary
 }
 
-// Standing is the queue position and state of a request, as the authority reports them.
-type Standing struct {
+// QueueStatus is the queue position and state of a request, as the authority reports them.
+type QueueStatus struct {
 	ownership.Place
 	State  waitqueue.State
 	Reason lease.Reason // why it has left
@@ -179,14 +179,14 @@ type Command struct {
 
 // AcquireCommand asks for a scope, or for several at once.
 type AcquireCommand struct {
-	Request string // ULID: its name in the authority's queues
-	Asks    []LeaseAsk
-	Holder  lease.Holder
-	Purpose lease.Purpose
-	Wait    time.Duration // 0: answered at once
-	Live    bool          // the grant may be live without a claim
-	Covered bool          // the covers of its leases are on disk, so that also holds under the policy reconcile
-	Manner
+	Request       string // ULID: its name in the authority's queues
+	LeaseRequests []LeaseRequest
+	Holder        lease.Holder
+	Purpose       lease.Purpose
+	Wait          time.Duration // 0: answered at once
+	Live          bool          // the grant may be live without a claim
+	Covered       bool          // the covers of its leases are on disk, so that also holds under the policy reconcile
+	BasicOptions
 
 	MissedTurn bool // its caller has left a grant unclaimed, so it queues at the end
 	Enclosed   bool // it asks for any device, from inside the hold of another one
@@ -196,9 +196,9 @@ type AcquireCommand struct {
 	HeldDevices []scope.Scope
 }
 
-// LeaseAsk is a scope request with the id that its lease will have.
-type LeaseAsk struct {
-	Ask
+// LeaseRequest is a scope request with the id that its lease will have.
+type LeaseRequest struct {
+	ScopeRequest
 	Lease string
 }
 
@@ -274,7 +274,7 @@ type DrainCommand struct {
 
 // Selectors returns the labels of each ask of a request for any device, or nil.
 func (c AcquireCommand) Selectors() (all []string) {
-	for _, a := range c.Asks {
+	for _, a := range c.LeaseRequests {
 		if a.Labels != "" {
 			all = append(all, string(a.Labels))
 		}

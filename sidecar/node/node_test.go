@@ -163,10 +163,10 @@ func TestI8_ARepeatDoesNotOwnAPartOfItsRequest(t *testing.T) {
 	b := setup(t)
 	one, _ := scope.Parse("acme/environment:one")
 	two, _ := scope.Parse("acme/environment:two")
-	r := node.Request{Ask: node.Ask{Scope: one}, More: []node.Ask{{Scope: two}}, CommandID: "command"}
+	r := node.Request{ScopeRequest: node.ScopeRequest{Scope: one}, More: []node.ScopeRequest{{Scope: two}}, CommandID: "command"}
 	b.applyEvent(node.Start{Request: r, Keys: []ownership.Key{{1}, {2}}})
 	granted := b.newGrant()
-	granted.Answer.More = []lease.Lease{{ID: granted.To.Command.Acquire.Asks[1].Lease, Scope: two}}
+	granted.Answer.More = []lease.Lease{{ID: granted.To.Command.Acquire.LeaseRequests[1].Lease, Scope: two}}
 	b.applyEvent(granted)
 	for range 2 {
 		b.applyEvent(b.newReply(b.takeMessage(isClaim), lease.Claimed, nil))
@@ -207,13 +207,13 @@ func TestWaitTimeout_NamesTheResetAndNotTheFormerHolder(t *testing.T) {
 	id := b.currentTerm(key).Place.Request
 	b.applyEvent(node.Reply{
 		To: b.takeMessage(isQueuePoll),
-		Standing: node.Standing{
+		QueueStatus: node.QueueStatus{
 			State:  waitqueue.Waiting,
 			HeldBy: &lease.Summary{Node: "node-b"},
 			Place:  ownership.Place{Request: id},
 		},
 	})
-	b.deliverPosition(node.Standing{
+	b.deliverPosition(node.QueueStatus{
 		Place: ownership.Place{Request: id, Parked: cleaning, ParkedFor: lease.ScopeCleaning},
 		State: waitqueue.Waiting,
 	})

@@ -27,7 +27,7 @@ func TestOddCallersAndAnswersLeaveNoHoldBehind(t *testing.T) {
 		require.NotPanics(t, f.runSteps, "seed %d", seed)
 		require.Empty(t, f.node.Keys(), "seed %d", seed)
 		require.Empty(t, f.records, "seed %d", seed)
-		require.Zero(t, f.node.RememberedOfSharing(), "seed %d", seed)
+		require.Zero(t, f.node.CountSharingEntries(), "seed %d", seed)
 		for _, n := range f.notices {
 			require.True(t, n.Final, "seed %d", seed)
 		}
@@ -156,24 +156,24 @@ func (f *fuzzer) drawCallerEvent() node.Event {
 		)
 	}
 	var keys []ownership.Key
-	var wanted []node.Ask
+	var wanted []node.ScopeRequest
 	for _, i := range f.Perm(3)[:1+f.IntN(3)] {
 		s, _ := scope.Parse(fmt.Sprint("acme/environment:e", i))
 		f.keys++
 		keys = append(keys, ownership.Key{byte(f.keys), byte(f.keys >> 8)})
-		wanted = append(wanted, node.Ask{Scope: s})
+		wanted = append(wanted, node.ScopeRequest{Scope: s})
 	}
 	return node.Start{
 		Keys: keys,
 		Request: node.Request{
-			Ask:       wanted[0],
-			More:      wanted[1:],
-			Wait:      pickOne(f, 0, time.Minute),
-			CommandID: pickMostly(f, "", "same"),
-			Binding:   by,
-			Parent:    key,
-			Claims:    pickMostly(f, false, true),
-			Manner:    node.Manner{Lineage: pickOne(f, "", "a", "a/b"), Heir: pickMostly(f, false, true)},
+			ScopeRequest: wanted[0],
+			More:         wanted[1:],
+			Wait:         pickOne(f, 0, time.Minute),
+			CommandID:    pickMostly(f, "", "same"),
+			Binding:      by,
+			Parent:       key,
+			Claims:       pickMostly(f, false, true),
+			BasicOptions: node.BasicOptions{Lineage: pickOne(f, "", "a", "a/b"), Heir: pickMostly(f, false, true)},
 		},
 	}
 }
@@ -183,7 +183,7 @@ func (f *fuzzer) drawReply(m node.Message) node.Reply {
 	r := f.newReply(m, pickMostly(f, lease.Done, lease.Rejected, lease.AlreadyEnded), nil)
 	r.Err = pickMostly[error](f, nil, nil, errors.New("broken"), &node.MalformedError{})
 	r.Answer.Reason = pickMostly(f, lease.NoReason, lease.NoSuccessor, lease.SessionExpired)
-	r.Standing.State = waitqueue.Waiting
+	r.QueueStatus.State = waitqueue.Waiting
 	a := &r.Answer
 	switch {
 	case isHeartbeat(m):
@@ -194,7 +194,7 @@ func (f *fuzzer) drawReply(m node.Message) node.Reply {
 		a.Code = pickMostly(f, lease.Claimed, lease.Lost, lease.Rejected)
 		a.Remaining = pickMostly(f, a.Remaining, 0)
 	case isAcquire(m):
-		for _, scopeRequest := range m.Command.Acquire.Asks {
+		for _, scopeRequest := range m.Command.Acquire.LeaseRequests {
 			a.More = append(a.More, lease.Lease{ID: scopeRequest.Lease, Scope: scopeRequest.Scope, Exclusive: true, State: lease.Granted})
 		}
 		a.Code = pickMostly(f, pickOne(f, lease.Acquired, lease.Acquired, lease.Queued), lease.Busy, lease.Rejected)
@@ -217,7 +217,7 @@ func (f *fuzzer) drawSet(fetch *node.Fetch) node.Set {
 		set.Leases = append(set.Leases, node.SetLease{Lease: l, OwnRemaining: pickMostly(f, -1, 0, f.cfg.Budget.TTL)})
 	}
 	for _, id := range fetch.Requests {
-		set.Waiting = append(set.Waiting, node.Standing{
+		set.Waiting = append(set.Waiting, node.QueueStatus{
 			Place: ownership.Place{Request: pickMostly(f, id, "stray")},
 			State: pickOne(f, waitqueue.Waiting, waitqueue.Granted, waitqueue.Left),
 		})

@@ -23,7 +23,7 @@ func (b *testBed) acquireBoard(labels device.Labels) (key ownership.Key, l lease
 	b.keys++
 	binary.BigEndian.PutUint64(key[:], b.keys)
 	s, _ := scope.Parse("acme/device:board")
-	b.applyEvent(node.Start{Keys: []ownership.Key{key}, Request: node.Request{Ask: node.Ask{Scope: s}, Wait: time.Hour, Binding: node.Binding{Stream: true}}})
+	b.applyEvent(node.Start{Keys: []ownership.Key{key}, Request: node.Request{ScopeRequest: node.ScopeRequest{Scope: s}, Wait: time.Hour, Binding: node.Binding{Stream: true}}})
 	granted := b.newGrant()
 	granted.Answer.Lease.Labels = labels
 	b.applyEvent(granted)

@@ -33,7 +33,7 @@ type queue struct {
 // more.
 func (n *queue) handleQueued(r *request, c *AcquireCommand, a *lease.Answer) {
 	record := WaitingRecord{Request: c.Request}
-	for _, scopeRequest := range c.Asks {
+	for _, scopeRequest := range c.LeaseRequests {
 		if slices.ContainsFunc(n.holds.byLease[scopeRequest.Lease], (*hold).isGranted) {
 			n.handleLateQueued(r)
 			return
@@ -89,8 +89,8 @@ func (n *queue) withdrawRequest(r *request) {
 
 // updateFromSet applies the request states of a set, after its leases. A waiting request that is
 // unknown here was sent by a process that ended before it had stored the response.
-func (n *queue) updateFromSet(askedAbout []string, list []Standing) {
-	statuses := make(map[string]*Standing, len(list))
+func (n *queue) updateFromSet(askedAbout []string, list []QueueStatus) {
+	statuses := make(map[string]*QueueStatus, len(list))
 	for i := range list {
 		s := &list[i]
 		statuses[s.Request] = s
@@ -107,7 +107,7 @@ func (n *queue) updateFromSet(askedAbout []string, list []Standing) {
 	}
 }
 
-func (n *queue) applyQueueStatus(r *request, s *Standing) {
+func (n *queue) applyQueueStatus(r *request, s *QueueStatus) {
 	switch {
 	case s == nil: // forgotten, after data loss for example
 		n.requests.retryAfter(r, 0)
@@ -143,7 +143,7 @@ func describeQueued(a *lease.Answer) string {
 }
 
 // waitsWhileParked reports whether r keeps waiting although the authority has parked it.
-func (r *request) waitsWhileParked(s *Standing) bool {
+func (r *request) waitsWhileParked(s *QueueStatus) bool {
 	if r.Patient || r.Heir || r.isParkedBehindPeer(s) {
 		return true
 	}
@@ -213,7 +213,7 @@ func (n *queue) handlePositionReply(reply *Reply) {
 	if r == nil || r.queueState == unqueued {
 		return
 	}
-	s := &reply.Standing
+	s := &reply.QueueStatus
 	switch {
 	case reply.isMalformed(): // the authority does not support this message
 		n.timers.cancel(r.holds[0], pollQueue)

@@ -18,7 +18,7 @@ func TestQueue_TellsACallerOfAnotherBlockWithTheSameText(t *testing.T) {
 	key := b.queueRequest()
 	for _, id := range []string{"1", "2"} {
 		place := ownership.Place{Request: b.currentTerm(key).Place.Request, Parked: "a restore", ParkedFor: lease.HistoryCut, BlockID: id}
-		b.deliverPosition(node.Standing{Place: place, State: waitqueue.Waiting})
+		b.deliverPosition(node.QueueStatus{Place: place, State: waitqueue.Waiting})
 		require.Equal(t, id, b.notices[key].Place.BlockID)
 	}
 }

@@ -29,7 +29,7 @@ type holds struct {
 	jobChanged []*hold            // in this step; only the gate needs to know
 }
 
-func (n *holds) addHold(r *request, a Ask, t ownership.Term) *hold {
+func (n *holds) addHold(r *request, a ScopeRequest, t ownership.Term) *hold {
 	n.lastNumber++
 	h := &hold{number: n.lastNumber, request: r, wanted: a, term: t}
 	r.holds = append(r.holds, h)

@@ -26,7 +26,7 @@ const (
 func withReleasedOptions(r *node.Request) {
 	r.CommandID = "01J0000000000000000000000A"
 	r.Reservation = "01J0000000000000000000000B"
-	r.Manner = node.Manner{
+	r.BasicOptions = node.BasicOptions{
 		Patient:   true,
 		Mode:      lease.ModeQueue,
 		Priority:  2,

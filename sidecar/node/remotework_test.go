@@ -16,13 +16,13 @@ func TestRemoteWork_EndsAllHoldsOfItsRequestWithOne(t *testing.T) {
 	b := setup(t)
 	first, second := ownership.Key{1}, ownership.Key{2}
 	request := node.Request{
-		Ask:     node.Ask{Scope: environmentScope("one")},
-		More:    []node.Ask{{Scope: environmentScope("two")}},
-		Binding: node.Binding{Stream: true, Work: "deploy", Remote: true},
+		ScopeRequest: node.ScopeRequest{Scope: environmentScope("one")},
+		More:         []node.ScopeRequest{{Scope: environmentScope("two")}},
+		Binding:      node.Binding{Stream: true, Work: "deploy", Remote: true},
 	}
 	b.applyEvent(node.Start{Request: request, Keys: []ownership.Key{first, second}})
 	granted := b.newGrant()
-	granted.Answer.More = []lease.Lease{{ID: granted.To.Command.Acquire.Asks[1].Lease, Scope: environmentScope("two")}}
+	granted.Answer.More = []lease.Lease{{ID: granted.To.Command.Acquire.LeaseRequests[1].Lease, Scope: environmentScope("two")}}
 	b.applyEvent(granted)
 	for range 2 {
 		b.applyEvent(b.newReply(b.takeMessage(isClaim), lease.Claimed, nil))

@@ -95,7 +95,9 @@ func (r *request) sentScopes() []scope.Scope {
 	return out
 }
 
-func (r *Request) scopeRequests() []Ask { return append([]Ask{r.Ask}, r.More...) }
+func (r *Request) scopeRequests() []ScopeRequest {
+	return append([]ScopeRequest{r.ScopeRequest}, r.More...)
+}
 
 // digest hashes everything that a request asks for, also after a restart. The holder does not
 // count, because its default names the calling process, nor does the wait. The lineage is compared
@@ -147,7 +149,7 @@ func (r *request) matchesRetry(again Request) bool {
 	if cmp.Or(r.Purpose, lease.Work) != cmp.Or(again.Purpose, lease.Work) {
 		return false
 	}
-	hasSameScope := func(h *hold, a Ask) bool { return h.wanted.Scope == a.Scope }
+	hasSameScope := func(h *hold, a ScopeRequest) bool { return h.wanted.Scope == a.Scope }
 	return slices.EqualFunc(r.holds, again.scopeRequests(), hasSameScope)
 }
 
@@ -276,14 +278,14 @@ func (n *requests) sendAcquire(r *request) {
 
 func (n *requests) sendAttempt(r *request) {
 	c := &AcquireCommand{
-		Request: r.id,
-		Holder:  r.Holder,
-		Purpose: r.Purpose,
-		Manner:  r.Manner,
-		OneJob:  n.cfg.OneJob,
-		Live:    true,
-		Covered: r.covers == coversStored,
-		Wait:    max(r.startedAt.Add(r.Wait).Sub(n.now.Boot), 0),
+		Request:      r.id,
+		Holder:       r.Holder,
+		Purpose:      r.Purpose,
+		BasicOptions: r.BasicOptions,
+		OneJob:       n.cfg.OneJob,
+		Live:         true,
+		Covered:      r.covers == coversStored,
+		Wait:         max(r.startedAt.Add(r.Wait).Sub(n.now.Boot), 0),
 	}
 	c.Waited += n.now.Boot.Sub(r.startedAt)
 	c.Heir = r.Heir || r.asHeir
@@ -295,7 +297,7 @@ func (n *requests) sendAttempt(r *request) {
 	}
 	c.CheckFor = n.describeCheckedJob(r)
 	for _, h := range r.sent {
-		c.Asks = append(c.Asks, LeaseAsk{Ask: h.wanted, Lease: h.lease})
+		c.LeaseRequests = append(c.LeaseRequests, LeaseRequest{ScopeRequest: h.wanted, Lease: h.lease})
 	}
 	r.hadLeftovers = n.former.mayHaveLeftovers(r)
 	n.session.sendCommand(Command{Acquire: c})
@@ -477,7 +479,7 @@ func (n *requests) describeCheckedJob(r *request) *Request {
 	job := &request{Request: *r.CheckFor}
 	job.UID, job.Callers = r.UID, r.Callers
 	n.sharing.enterParent(job)
-	asks := slices.DeleteFunc(job.scopeRequests(), func(a Ask) bool {
+	asks := slices.DeleteFunc(job.scopeRequests(), func(a ScopeRequest) bool {
 		wanted := &hold{request: job, wanted: a, term: ownership.Term{Purpose: lease.Work}}
 		return a.Scope != r.Scope && n.sharing.findEnclosingHold(wanted) != nil
 	})
@@ -485,6 +487,6 @@ func (n *requests) describeCheckedJob(r *request) *Request {
 		return r.CheckFor
 	}
 	described := *r.CheckFor
-	described.Ask, described.More = asks[0], asks[1:]
+	described.ScopeRequest, described.More = asks[0], asks[1:]
 	return &described
 }

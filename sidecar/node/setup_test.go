@@ -229,10 +229,10 @@ func (b *testBed) startRequest() (key ownership.Key) {
 	b.applyEvent(node.Start{
 		Keys: []ownership.Key{key},
 		Request: node.Request{
-			Ask:       node.Ask{Scope: s},
-			Wait:      time.Hour,
-			CommandID: key.Secret(),
-			Binding:   node.Binding{Stream: true},
+			ScopeRequest: node.ScopeRequest{Scope: s},
+			Wait:         time.Hour,
+			CommandID:    key.Secret(),
+			Binding:      node.Binding{Stream: true},
 		},
 	})
 	return key
@@ -241,7 +241,7 @@ func (b *testBed) startRequest() (key ownership.Key) {
 // newGrant returns a response that grants the next request. The test still has to deliver it.
 func (b *testBed) newGrant() node.Reply {
 	m := b.takeMessage(isAcquire)
-	scopeRequest := m.Command.Acquire.Asks[0]
+	scopeRequest := m.Command.Acquire.LeaseRequests[0]
 	b.version.Version++
 	return b.newReply(m, lease.Acquired, &lease.Lease{
 		ID:           scopeRequest.Lease,

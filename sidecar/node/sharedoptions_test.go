@@ -53,7 +53,7 @@ func combineOptions(one, other requestOption) requestOption {
 // nestedCases has the fields of a request that can change a decision.
 var nestedCases = map[string][]nestedCase{
 	"Scope":    {{inner: withScope("db"), want: sent}},
-	"More":     {{inner: func(r *node.Request) { r.More = []node.Ask{{Scope: environmentScope("db")}} }, want: sent}},
+	"More":     {{inner: func(r *node.Request) { r.More = []node.ScopeRequest{{Scope: environmentScope("db")}} }, want: sent}},
 	"Units":    {{inner: func(r *node.Request) { r.Units = 1 }, want: shares}, {inner: func(r *node.Request) { r.Units = 2 }, want: sent}},
 	"Purpose":  {{inner: func(r *node.Request) { r.Purpose = lease.Reconcile }, want: sent}},
 	"Heir":     {{inner: func(r *node.Request) { r.Heir = true }, want: sent}},

@@ -21,12 +21,12 @@ const (
 )
 
 // deliverPosition delivers a set that has the queue position of one request.
-func (b *testBed) deliverPosition(s node.Standing) {
+func (b *testBed) deliverPosition(s node.QueueStatus) {
 	b.version.Version++
 	b.applyEvent(node.Nudged{Version: b.version})
 	b.applyEvent(node.Reply{
 		To:  b.takeMessage(isFetch),
-		Set: node.Set{Version: b.version, Remaining: b.cfg.Budget.TTL, Waiting: []node.Standing{s}},
+		Set: node.Set{Version: b.version, Remaining: b.cfg.Budget.TTL, Waiting: []node.QueueStatus{s}},
 	})
 }
 
@@ -53,7 +53,7 @@ func TestARefusalNamesTheOtherSite(t *testing.T) {
 		Answer: lease.Answer{Code: lease.Rejected, Reason: lease.OtherSite, Site: "west", Detail: belongs},
 	})
 	waited := b.queueRequest()
-	b.deliverPosition(node.Standing{
+	b.deliverPosition(node.QueueStatus{
 		Place:  *b.currentTerm(waited).Place,
 		State:  waitqueue.Left,
 		Reason: lease.OtherSite,
@@ -73,13 +73,13 @@ func TestARequestThatWaitsForAHandoverSaysSoToItsEnd(t *testing.T) {
 	id := b.currentTerm(key).Place.Request
 	b.applyEvent(node.Reply{
 		To: b.takeMessage(isQueuePoll),
-		Standing: node.Standing{
+		QueueStatus: node.QueueStatus{
 			State:  waitqueue.Waiting,
 			HeldBy: &lease.Summary{Node: "node-b"},
 			Place:  ownership.Place{Request: id, Parked: handedOver, ParkedFor: lease.Handover},
 		},
 	})
-	b.deliverPosition(node.Standing{Place: ownership.Place{Request: id}, State: waitqueue.Waiting})
+	b.deliverPosition(node.QueueStatus{Place: ownership.Place{Request: id}, State: waitqueue.Waiting})
 	require.Equal(t, ownership.Waiting, b.currentTerm(key).State)
 	require.Equal(t, handedOver, b.currentTerm(key).Place.Parked, "a set knows nothing of domains")
 
@@ -172,7 +172,7 @@ func TestWaitTimeout_KeepsTheAuthoritysReason(t *testing.T) {
 	require.NoError(t, err)
 	b.applyEvent(node.Start{
 		Keys:    []ownership.Key{key},
-		Request: node.Request{Ask: node.Ask{Scope: prod}, Wait: time.Second, Binding: node.Binding{Stream: true}},
+		Request: node.Request{ScopeRequest: node.ScopeRequest{Scope: prod}, Wait: time.Second, Binding: node.Binding{Stream: true}},
 	})
 	queued := b.newReply(b.takeMessage(isAcquire), lease.Queued, nil)
 	queued.Answer.Reason = lease.Switchover

@@ -181,7 +181,7 @@ func TestAttempts_IncludeTheLeaseOfAKilledStepThatBlocksNothing(t *testing.T) {
 func TestSteps_EndWithTheirLastHold(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	both := func(r *node.Request) { r.More = []node.Ask{{Scope: environmentScope("db")}} }
+	both := func(r *node.Request) { r.More = []node.ScopeRequest{{Scope: environmentScope("db")}} }
 	job, _ := b.acquireWith(withDetach)
 	db, _ := b.acquireWith(withDetach, withScope("db"), withParent(job))
 	step := b.startWith(both, withParent(db))

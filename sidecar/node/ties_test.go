@@ -64,7 +64,7 @@ func TestGrace_NeedsEveryHoldInsideAndAround(t *testing.T) {
 			b.releaseHold(other)
 			require.NotZero(t, b.currentTerm(command).GraceUntil, "%s: the other hold has ended", name)
 			b.releaseHold(command)
-			require.Zero(t, b.node.RememberedOfSharing(), name)
+			require.Zero(t, b.node.CountSharingEntries(), name)
 		}
 	}
 }

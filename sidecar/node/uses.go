@@ -34,13 +34,13 @@ func (h *hold) listedLease() string {
 // isEligible reports whether r asks for nothing that only the authority can decide. An option that is not
 // named here makes a request ineligible.
 func (n *uses) isEligible(r *request) bool {
-	plain := Manner{Patient: r.Patient, Lineage: r.Lineage, Confined: r.Confined, Origin: r.Origin, Trace: r.Trace}
+	plain := BasicOptions{Patient: r.Patient, Lineage: r.Lineage, Confined: r.Confined, Origin: r.Origin, Trace: r.Trace}
 	plain.Options.Fenced = r.Options.Fenced
-	if len(r.holds) != 1 || r.Manner != plain || r.asHeir {
+	if len(r.holds) != 1 || r.BasicOptions != plain || r.asHeir {
 		return false
 	}
-	plainAsk := Ask{Scope: r.Scope, Units: min(r.Units, 1)}
-	if r.Ask != plainAsk || !r.isForWork() || n.hasResetHook(r.Scope) {
+	plainAsk := ScopeRequest{Scope: r.Scope, Units: min(r.Units, 1)}
+	if r.ScopeRequest != plainAsk || !r.isForWork() || n.hasResetHook(r.Scope) {
 		return false
 	}
 	return isPrintable(r.Holder.ID) && isPrintable(r.Lineage)

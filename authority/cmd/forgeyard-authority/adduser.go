@@ -138,7 +138,7 @@ func readEndpoint(config string) (*setup.Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, port, err := net.SplitHostPort(cfg.Listen.People)
+	_, port, err := net.SplitHostPort(cfg.Listen.OperatorAPI)
 	if err != nil {
 		return nil, fmt.Errorf("listen.people in %s: %w", config, err)
 	}

@@ -45,7 +45,7 @@ func TestAddUserOnlyInsertsLines(t *testing.T) {
 
 		cfg, token := authority.DefaultConfig(), secret(t, tokenFile)
 		require.NoError(t, conffile.Load(&cfg, conffile.Sources{Path: config}), layout)
-		users, err := access.NewUsers(cfg.People.Tokens)
+		users, err := access.NewUsers(cfg.Operators.Tokens)
 		require.NoError(t, err, layout)
 		kim, err := users.Authenticate("Bearer " + token)
 		require.NoError(t, err, layout)

@@ -218,7 +218,7 @@ func authorityID(t *testing.T, r readyFile) string {
 	require.NoError(t, err)
 	token, err := os.ReadFile(r.AdminTokenFile)
 	require.NoError(t, err)
-	req, err := http.NewRequestWithContext(t.Context(), "GET", "https://"+r.People+"/v1/concurrency/status", nil)
+	req, err := http.NewRequestWithContext(t.Context(), "GET", "https://"+r.OperatorAPI+"/v1/concurrency/status", nil)
 	require.NoError(t, err)
 	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS13}}}

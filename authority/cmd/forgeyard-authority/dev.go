@@ -78,7 +78,7 @@ func (o *devOptions) addDataDirHint(err error) error {
 
 // applyToConfig writes the flags into cfg.
 func (o *devOptions) applyToConfig(cfg *authority.Config, l *configLoader) error {
-	cfg.Listen = authority.ListenConfig{Nodes: o.nodes, People: o.operators, Ops: o.ops}
+	cfg.Listen = authority.ListenConfig{Nodes: o.nodes, OperatorAPI: o.operators, Ops: o.ops}
 	if err := checkSiteFlag(o.site); err != nil {
 		return cmdline.Usagef("--site %w", err)
 	}
@@ -127,7 +127,7 @@ func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config,
 			if err := d.Announce(at); err != nil {
 				return err
 			}
-			printDevNextSteps(cmd.OutOrStdout(), d, defaultpath.Of(l.environ), at.People)
+			printDevNextSteps(cmd.OutOrStdout(), d, defaultpath.Of(l.environ), at.OperatorAPI)
 			return nil
 		},
 	})
@@ -137,7 +137,7 @@ func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config,
 // printDevNextSteps prints what to do once the authority serves. found has the paths at which other
 // programs look. This is the only output on standard output: `forgeyard dev` takes it for the signal
 // that the authority serves.
-func printDevNextSteps(out io.Writer, d *authority.Dev, found defaultpath.Places, address string) {
+func printDevNextSteps(out io.Writer, d *authority.Dev, found defaultpath.Paths, address string) {
 	sidecar, operatorHint := []string{"forgeyard-sidecar", "dev"}, ""
 	if usual, _ := found.Dev(); d.Dir() != usual { // it is empty without a home
 		sidecar = append(sidecar, "--authority", d.Dir())

@@ -49,7 +49,7 @@ func TestDevRefusesATenantThatNoNodeCanHave(t *testing.T) {
 }
 
 // addresses are where sidecars and users are configured to go.
-func addresses(r readyFile) []string { return []string{r.Nodes, r.People, r.Ops} }
+func addresses(r readyFile) []string { return []string{r.Nodes, r.OperatorAPI, r.Ops} }
 
 func TestDevKeepsItsPorts(t *testing.T) {
 	t.Parallel()
@@ -80,7 +80,7 @@ func TestDevKeepsItsPorts(t *testing.T) {
 	require.NoError(t, stop())
 
 	flagged, stop := startDev(t, dir, "--listen-people", "127.0.0.1:0")
-	require.NotEqual(t, first.People, flagged.People, "a flag counts as it is written")
+	require.NotEqual(t, first.OperatorAPI, flagged.OperatorAPI, "a flag counts as it is written")
 	require.Equal(t, first.Nodes, flagged.Nodes)
 	require.NoError(t, stop())
 	last, stop := startDev(t, dir)

@@ -27,7 +27,7 @@ func operatorClient(t *testing.T, r readyFile) *grpc.ClientConn {
 	t.Helper()
 	pool, err := identity.LoadPool(r.CA)
 	require.NoError(t, err)
-	cc, err := grpc.NewClient(r.People, grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, "localhost"))))
+	cc, err := grpc.NewClient(r.OperatorAPI, grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, "localhost"))))
 	require.NoError(t, err)
 	t.Cleanup(func() { cc.Close() })
 	return cc

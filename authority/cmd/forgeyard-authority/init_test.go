@@ -50,9 +50,9 @@ func TestInitMakesAnAuthorityThatServes(t *testing.T) {
 				require.Contains(t, printed, "migrate -c "+config)
 				require.NoError(t, run(t.Context(), []string{"migrate", "-c", config}, nil, &bytes.Buffer{}))
 			}
-			at := readyFile{Nodes: freeAddress(t), People: freeAddress(t), Ops: freeAddress(t), CA: dir + "/ca.pem"}
+			at := readyFile{Nodes: freeAddress(t), OperatorAPI: freeAddress(t), Ops: freeAddress(t), CA: dir + "/ca.pem"}
 			environ := []string{
-				"FORGEYARD_AUTHORITY_LISTEN_NODES=" + at.Nodes, "FORGEYARD_AUTHORITY_LISTEN_PEOPLE=" + at.People,
+				"FORGEYARD_AUTHORITY_LISTEN_NODES=" + at.Nodes, "FORGEYARD_AUTHORITY_LISTEN_PEOPLE=" + at.OperatorAPI,
 				"FORGEYARD_AUTHORITY_LISTEN_OPS=" + at.Ops, "FORGEYARD_AUTHORITY_LOG_LEVEL=error",
 			}
 			out, err := check(t, environ, "-c", config)

@@ -60,10 +60,10 @@ func (o initOptions) describeIgnoredFlags(want setup.Options, cfg authority.Conf
 		}
 	}
 	edit("store", "store", cfg.Store.URL == want.StoreURL)
-	edit("data-dir", "store.memory_path and store.path", filepath.Dir(filepath.Dir(cfg.Store.MemoryPath)) == want.DataDir)
+	edit("data-dir", "store.memory_path and store.path", filepath.Dir(filepath.Dir(cfg.Store.MarkerPath)) == want.DataDir)
 	edit("site", "site.name", cfg.Site.Name == o.site || cfg.Site.Name == "")
 	edit("reopen-after", "reopen_after under policy.rules", slices.ContainsFunc(cfg.Policy.Rules, o.isReopenRule))
-	edit("admin", "people.tokens", slices.ContainsFunc(cfg.People.Tokens, func(t access.Token) bool { return t.Name == o.admin }))
+	edit("admin", "people.tokens", slices.ContainsFunc(cfg.Operators.Tokens, func(t access.Token) bool { return t.Name == o.admin }))
 	return out
 }
 

@@ -85,7 +85,7 @@ func (c *Core) IdentifyCommand(principal, id string, sum Digests) (decide.Comman
 		FormerDigest:      sum.former,
 		SessionlessDigest: sum.sessionless,
 	}
-	if key, ok := strings.CutPrefix(id, keyPrefix); ok && strings.HasPrefix(principal, access.PersonPrefix) {
+	if key, ok := strings.CutPrefix(id, keyPrefix); ok && strings.HasPrefix(principal, access.OperatorPrefix) {
 		return cmd, input.CheckText("idempotency key", key, 4*idempotency.MaxKey)
 	}
 	if err := checkCommandID(id, c.cfg.Clock.Now(), c.cfg.Retention.Commands); err != nil {

@@ -45,7 +45,7 @@ func (c *Core) RecordEvents(ev decide.Events) {
 		c.logWait(q)
 	}
 	for _, p := range ev.Passed {
-		sc := p.Waiter.Asks[0].Scope
+		sc := p.Waiter.ScopeRequests[0].Scope
 		c.cfg.Log.Info("request passed a waiting set", zap.Stringer("scope", sc), zap.String("request", p.Waiter.ID), zap.Stringer("for", p.Waiter.Holder),
 			zap.String("set", p.Set.ID), zap.Time("pass_until", p.Set.PassUntil(sc)))
 	}
@@ -65,7 +65,7 @@ func (c *Core) RecordEvents(ev decide.Events) {
 		c.cfg.Log.Info("scope reopened", zap.Stringer("scope", r.Scope), zap.Stringer("epoch", r.Epoch))
 	}
 	for _, w := range ev.Served {
-		c.cfg.Log.Info("request left the queue", zap.Stringer("scope", w.Asks[0].Scope), zap.String("node", w.Node), zap.String("request", w.ID),
+		c.cfg.Log.Info("request left the queue", zap.Stringer("scope", w.ScopeRequests[0].Scope), zap.String("node", w.Node), zap.String("request", w.ID),
 			zap.String("state", string(w.State)), zap.String("reason", string(w.Reason)), zap.Duration("waited", timeInQueue(w)))
 	}
 	for _, r := range ev.Lost {
@@ -76,7 +76,7 @@ func (c *Core) RecordEvents(ev decide.Events) {
 // logWait names the holder that a request waits for, or says why it waits without one.
 func (c *Core) logWait(q decide.Queued) {
 	w := q.Waiter
-	fields := []zap.Field{zap.Stringer("scope", w.Asks[0].Scope), zap.String("node", w.Node), zap.String("request", w.ID), zap.Stringer("for", w.Holder)}
+	fields := []zap.Field{zap.Stringer("scope", w.ScopeRequests[0].Scope), zap.String("node", w.Node), zap.String("request", w.ID), zap.Stringer("for", w.Holder)}
 	h := q.Holder
 	if h != nil {
 		fields = append(fields, zap.Stringer("held_scope", h.Scope), zap.Stringer("held_by", h.Holder), zap.String("held_on", h.Node))

@@ -151,7 +151,7 @@ func (c *Core) ReadCasesWithoutLeases(ctx context.Context, scopes []scope.Scope)
 	if err != nil {
 		return nil, err
 	}
-	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: SelectKindsOf(scopes), AsOf: c.cfg.Engine.EarliestNow()})
+	reservations, err := c.cfg.Store.ListReservations(ctx, store.ReservationFilter{Scopes: SelectKindsOf(scopes), AsOf: c.cfg.Engine.EarliestNow()})
 	if err != nil {
 		return nil, err
 	}
@@ -167,9 +167,9 @@ func (c *Core) ReadCasesWithoutLeases(ctx context.Context, scopes []scope.Scope)
 			record = lease.Record{Scope: s, State: lease.Open}
 		}
 		cases[i] = lease.Case{
-			Scope:    record,
-			Sessions: map[string]lease.Session{},
-			Promises: promised[s.ID()],
+			Scope:        record,
+			Sessions:     map[string]lease.Session{},
+			Reservations: promised[s.ID()],
 		}
 	}
 	return cases, nil

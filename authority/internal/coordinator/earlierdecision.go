@@ -53,7 +53,7 @@ func AppendDecision(text string, line *lease.Audit, did string) string {
 }
 
 // ActorName returns an actor as users know it.
-func ActorName(actor string) string { return strings.TrimPrefix(actor, access.PersonPrefix) }
+func ActorName(actor string) string { return strings.TrimPrefix(actor, access.OperatorPrefix) }
 
 // RecordConflict writes the audit line of a refused outcome, unless a retry of the request has written it.
 func (c *Core) RecordConflict(ctx context.Context, line lease.Audit) error {

@@ -15,7 +15,7 @@ import (
 // gets there, and what is let through both take.
 func TestFiltersAreTheSameOverEveryStore(t *testing.T) {
 	t.Parallel()
-	p := access.Person{Name: "op2", Roles: access.Roles(), Tenants: []string{access.AllTenants}}
+	p := access.Operator{Name: "op2", Roles: access.Roles(), Tenants: []string{access.AllTenants}}
 	for name, open := range stores() {
 		t.Run(name, func(t *testing.T) {
 			s := open(t)
@@ -26,7 +26,7 @@ func TestFiltersAreTheSameOverEveryStore(t *testing.T) {
 				_, waiters := c.Waiters(t.Context(), p, operator.WaiterQuery{Node: node})
 				_, effects := c.Effects(t.Context(), p, operator.EffectQuery{Node: node})
 				_, keys := c.Keys(t.Context(), p, operator.KeyQuery{Operation: operation})
-				_, reservations := c.Reservations(t.Context(), p, operator.PromiseQuery{Kind: reservation.Kind(kind)})
+				_, reservations := c.Reservations(t.Context(), p, operator.ReservationQuery{Kind: reservation.Kind(kind)})
 				return []error{leases, waiters, effects, keys, reservations}
 			}
 			for _, bad := range []string{"\x00", "a\x00b", "\xff", "a\nb"} {

@@ -34,7 +34,7 @@ func TestReleasedJSONSurvivesARoundTrip(t *testing.T) {
 		"effect-query":      new(operator.EffectQuery),
 		"key-query":         new(operator.KeyQuery),
 		"lease-query":       new(operator.LeaseQuery),
-		"reservation-query": new(operator.PromiseQuery),
+		"reservation-query": new(operator.ReservationQuery),
 		"waiter-query":      new(operator.WaiterQuery),
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 // MostAhead is the last position in a queue that is counted.
 const MostAhead = 1000
 
-// Place is a request with its queue position.
-type Place struct {
+// QueuedRequest is a request with its queue position.
+type QueuedRequest struct {
 	Waiter waitqueue.Waiter
 	Hidden int // scopes that were taken out of Waiter, because the caller may not see them
 	// Position is that of the queue in which it is furthest back; 1 is next, 0 is

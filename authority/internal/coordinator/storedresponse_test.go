@@ -24,7 +24,7 @@ func TestOnlyASuccessIsStoredAndItIsEncrypted(t *testing.T) {
 		id := ulid.Make().String()
 		admin := replicatest.Admin()
 		errDown := errors.New("the other site is down")
-		send := func(ctx context.Context, p access.Person, run coordinator.Call) ([]byte, lease.Answer, error) {
+		send := func(ctx context.Context, p access.Operator, run coordinator.Call) ([]byte, lease.Answer, error) {
 			return r.Operator.RunAdminCall(ctx, p, operator.AdminCall{CommandID: id, Method: "CreateJoinToken", Run: run})
 		}
 		fail := func(context.Context) ([]byte, error) { return nil, errDown }

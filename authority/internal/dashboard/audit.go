@@ -51,7 +51,7 @@ func (d *Dashboard) showAuditPage(r *request) (view, error) {
 		r.Problem = describeError(err)
 		return view{Template: "audit", Nav: "audit", Status: http.StatusBadRequest, Data: data}, nil
 	}
-	lines, err := d.Operator.Audit(r.Context(), r.Person, q)
+	lines, err := d.Operator.Audit(r.Context(), r.User, q)
 	if err != nil {
 		return view{}, err
 	}
@@ -66,7 +66,7 @@ func (d *Dashboard) showAuditPage(r *request) (view, error) {
 	}
 	data.Forced = len(filterRows(data.Rows, func(row auditRow) bool { return slices.Contains(actionsOfTopic(forceReleaseTopic), row.Action) }))
 	data.Pager = newStorePager(r, lines)
-	data.Chain, err = d.Operator.AuditChain(r.Context(), r.Person)
+	data.Chain, err = d.Operator.AuditChain(r.Context(), r.User)
 	v := view{Template: "audit", Nav: "audit", Data: data}
 	if data.By.selectsAll() { // the lines of nodes come too fast to be followed
 		v.Shape = fixedShape
@@ -99,8 +99,8 @@ func (a *auditData) parseQuery(r *request) (q operator.AuditQuery, err error) {
 
 // listDecisionsSince returns the latest decisions of users.
 func (d *Dashboard) listDecisionsSince(r *request, since time.Time) ([]auditRow, error) {
-	q := operator.AuditQuery{Scope: "*", By: store.People, Since: since, Page: page.Request{Limit: auditLines, Count: page.CountNone}}
-	lines, err := d.Operator.Audit(r.Context(), r.Person, q)
+	q := operator.AuditQuery{Scope: "*", By: store.Operators, Since: since, Page: page.Request{Limit: auditLines, Count: page.CountNone}}
+	lines, err := d.Operator.Audit(r.Context(), r.User, q)
 	if err != nil {
 		return nil, err
 	}
@@ -110,13 +110,13 @@ func (d *Dashboard) listDecisionsSince(r *request, since time.Time) ([]auditRow,
 // loadAuditRows reads which reopenings were one decision, and returns the rows for the lines.
 func (d *Dashboard) loadAuditRows(r *request, lines []store.AuditLine) ([]auditRow, error) {
 	claims := filterRows(lines, func(line store.AuditLine) bool {
-		return line.Action == auditaction.ReconcileClaimed && strings.HasPrefix(line.Actor, store.PersonPrefix)
+		return line.Action == auditaction.ReconcileClaimed && strings.HasPrefix(line.Actor, store.OperatorPrefix)
 	})
 	var ids []string
 	for _, line := range claims {
 		ids = append(ids, line.Lease)
 	}
-	leases, err := d.Operator.FindLeases(r.Context(), r.Person, ids)
+	leases, err := d.Operator.FindLeases(r.Context(), r.User, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (d *Dashboard) addAffectedJobs(r *request, rows []auditRow) error {
 			ids = append(ids, row.Lease)
 		}
 	}
-	leases, err := d.Operator.FindLeases(r.Context(), r.Person, ids)
+	leases, err := d.Operator.FindLeases(r.Context(), r.User, ids)
 	for i, row := range rows {
 		l := leases[row.Lease]
 		if l != nil && l.Holder.Kind != lease.HolderPerson {
@@ -256,7 +256,7 @@ func reasonWithoutActor(a lease.Audit) string {
 
 // isReopeningOnNode reports whether a decision is a reopening that no operator has signed in for.
 func (row auditRow) isReopeningOnNode() bool {
-	return row.Action == auditaction.ScopeReopened && !strings.HasPrefix(row.Actor, store.PersonPrefix)
+	return row.Action == auditaction.ScopeReopened && !strings.HasPrefix(row.Actor, store.OperatorPrefix)
 }
 
 // auditStep is one action of one transaction on one scope.
@@ -280,7 +280,7 @@ func reasonsByStep(lines []store.AuditLine) map[auditStep]string {
 
 // isRedundantLine reports whether a line of a user only says what follows from another line.
 func isRedundantLine(a lease.Audit, decided map[auditStep]string) bool {
-	if !strings.HasPrefix(a.Actor, store.PersonPrefix) {
+	if !strings.HasPrefix(a.Actor, store.OperatorPrefix) {
 		return false
 	}
 	_, reopened := decided[auditStepOf(a, auditaction.ScopeReopened)]
@@ -316,7 +316,7 @@ func allAuditTopics() []auditTopic {
 		{"blocked", [][2]string{
 			{auditaction.ScopeBlockedByLease, "blocked, after an unclean end,"},
 			{auditaction.ScopeBlocked, "blocked, for a lost grant,"},
-			{auditaction.HistoryCut, "blocked, after a data loss,"},
+			{auditaction.DataLoss, "blocked, after a data loss,"},
 			{auditaction.ScopeQuarantined, "quarantined"},
 			{auditaction.ReopenScheduled, "began the time until the reopening of"},
 			{auditaction.ReopenCancelled, "reported that only a check can reopen"},

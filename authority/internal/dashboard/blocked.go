@@ -75,7 +75,7 @@ type reopenForm struct {
 
 // Reopening returns the form for an event.
 func (r *request) Reopening(e caseView) reopenForm {
-	may := filterRows(e.Together, func(s *overview.Scope) bool { return r.Person.MayOn(access.ForceRelease, s.Name) == nil })
+	may := filterRows(e.Together, func(s *overview.Scope) bool { return r.User.MayOn(access.ForceRelease, s.Name) == nil })
 	out := reopenForm{Scopes: firstN(may, operator.MaxReopened)}
 	if len(may) == 0 {
 		out.Lack = r.Lacks(access.ForceRelease, e.Together[0].Name)
@@ -107,8 +107,8 @@ type blockedData struct {
 	Events   []caseView
 	Together int // the most that one decision can open
 
-	Preview   *operator.Forecast // of the ticked scopes
-	PreviewOf int                // index of their event
+	Preview   *operator.Preview // of the ticked scopes
+	PreviewOf int               // index of their event
 }
 
 func (d *Dashboard) showBlockedPage(r *request) (view, error) {
@@ -136,7 +136,7 @@ func (d *Dashboard) addReopenPreview(r *request, data *blockedData) error {
 			ticked = append(ticked, *s.Closure)
 		}
 		if len(ticked) > 0 {
-			forecast, err := d.Operator.ForecastReopen(r.Context(), r.Person, ticked)
+			forecast, err := d.Operator.PreviewReopen(r.Context(), r.User, ticked)
 			data.Preview, data.PreviewOf = &forecast, i
 			return err
 		}
@@ -163,7 +163,7 @@ func (d *Dashboard) submitReopen(r *request) (view, error) {
 	if len(scopes) == 0 {
 		return view{}, errNothingTicked()
 	}
-	answers, err := d.Operator.Reopen(r.Context(), r.Person, r.buildReopenCommand(scopes...))
+	answers, err := d.Operator.Reopen(r.Context(), r.User, r.buildReopenCommand(scopes...))
 	return reopenedView(answers), err
 }
 

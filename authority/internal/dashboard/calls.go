@@ -33,7 +33,7 @@ func (d *Dashboard) showCallsPage(r *request) (view, error) {
 	if tenant, operation, both := strings.Cut(q.Operation, "/"); both {
 		q.Tenant, q.Operation = tenant, operation
 	}
-	keys, err := d.Operator.Keys(r.Context(), r.Person, q)
+	keys, err := d.Operator.Keys(r.Context(), r.User, q)
 	data.Keys, data.Pager = keys.Rows, newStorePager(r, keys)
 	return view{Template: "calls", Nav: "calls", Shape: fixedShape, Data: data}, err
 }
@@ -54,7 +54,7 @@ func (d *Dashboard) showResolveKeyForm(r *request) (view, error) {
 	for _, c := range data.Choices {
 		findings = append(findings, c.finding)
 	}
-	retries, err := d.Operator.ForecastResolveKey(r.Context(), r.Person, data.Attempt, findings)
+	retries, err := d.Operator.PreviewResolveKey(r.Context(), r.User, data.Attempt, findings)
 	for i, a := range retries {
 		data.Choices[i].Retry = a
 	}
@@ -95,7 +95,7 @@ func (d *Dashboard) submitResolveKey(r *request) (view, error) {
 	found.Attempt = r.Value("attempt")
 	found.Seen = r.Value("seen")
 	found.Outcome.Ref = r.Value("ref")
-	a, err := d.Operator.ResolveKey(r.Context(), r.Person, found)
+	a, err := d.Operator.ResolveKey(r.Context(), r.User, found)
 	if err == nil && a.Code != idempotency.Resolved {
 		err = refusal{lease.Answer{Detail: cmp.Or(a.Detail, string(a.Code))}}
 	}

@@ -212,12 +212,12 @@ func (d *Dashboard) serveEventStream(w http.ResponseWriter, r *http.Request) {
 }
 
 // toReader returns the user of a session, and whether that user is signed in and may read.
-func toReader(s signin.Session, isSignedIn bool) (access.Person, bool) {
-	return s.Person, isSignedIn && s.Person.May(access.Read) == nil
+func toReader(s signin.Session, isSignedIn bool) (access.Operator, bool) {
+	return s.User, isSignedIn && s.User.May(access.Read) == nil
 }
 
 // awaitNextVersion waits for the next read of the store.
-func (d *Dashboard) awaitNextVersion(r *http.Request, p access.Person) string {
+func (d *Dashboard) awaitNextVersion(r *http.Request, p access.Operator) string {
 	b, err := d.Overview.Next(r.Context(), p)
 	if err != nil {
 		return "unavailable"

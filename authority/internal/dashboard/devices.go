@@ -25,7 +25,7 @@ func (d *Dashboard) showDevicesPage(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	all, err := d.Operator.Devices(r.Context(), r.Person, operator.DeviceQuery{})
+	all, err := d.Operator.Devices(r.Context(), r.User, operator.DeviceQuery{})
 	if err != nil {
 		return view{}, err
 	}
@@ -44,7 +44,7 @@ func (d *Dashboard) showDevicesPage(r *request) (view, error) {
 }
 
 // HasDevices reports whether the menu leads to the page of devices.
-func (r *request) HasDevices() bool { return r.d.Operator.HasDevices(r.Person) }
+func (r *request) HasDevices() bool { return r.d.Operator.HasDevices(r.User) }
 
 // IsDeviceQueue reports whether requests for any device wait here.
 func (s *scopeData) IsDeviceQueue() bool { return device.IsQueue(s.Scope) }
@@ -62,7 +62,7 @@ func (s *scopeData) Waiting() int { return s.Record.Queued + s.WaitingByLabel() 
 
 type drainData struct {
 	*scopeData
-	Preview *operator.Forecast
+	Preview *operator.Preview
 }
 
 // IsDevice reports whether jobs can get the scope by its labels, and resets apply to it.
@@ -81,13 +81,13 @@ func (d *Dashboard) showDrainForm(r *request) (view, error) {
 	return view{Template: "drain", Nav: "devices", Data: data}, err
 }
 
-func (r *request) parseDrainForm() operator.Promise {
+func (r *request) parseDrainForm() operator.ReservationRequest {
 	cause := cmp.Or(reservation.Cause(r.Value("cause")), reservation.Maintenance)
-	return operator.Promise{CommandID: r.Value("command"), Kind: reservation.Drain, On: r.Value("s"), Cause: cause, Why: r.Value("reason")}
+	return operator.ReservationRequest{CommandID: r.Value("command"), Kind: reservation.Drain, On: r.Value("s"), Cause: cause, Why: r.Value("reason")}
 }
 
 func (d *Dashboard) submitDrain(r *request) (view, error) {
-	a, replayed, err := d.Operator.CreateReservation(r.Context(), r.Person, r.parseDrainForm())
+	a, replayed, err := d.Operator.CreateReservation(r.Context(), r.User, r.parseDrainForm())
 	if earlier, isDrained := a.FindEarlierDrain(); isDrained {
 		text := fmt.Sprintf("%s was drained already by %s %s. To change the reason, undrain it first",
 			r.Value("s"), actorDisplayName(earlier.Owner), r.describeDecision(earlier.From, earlier.Why))
@@ -112,9 +112,9 @@ func (drainData) Causes() []reservation.Cause {
 
 // Drain returns the drain that is in force on the scope, or nil.
 func (s *scopeData) Drain() *reservation.Reservation {
-	for i, p := range s.Promises {
+	for i, p := range s.Reservations {
 		if p.Kind == reservation.Drain && p.State == reservation.Active {
-			return &s.Promises[i]
+			return &s.Reservations[i]
 		}
 	}
 	return nil

@@ -124,7 +124,7 @@ func (d *Dashboard) authenticateRequest(r *request) (rejection view, ok bool) {
 	if token == "" {
 		return r.rejectAnonymous(), false
 	}
-	r.Person, ok = d.Users.ByHash(access.Hash(token))
+	r.User, ok = d.Users.ByHash(access.Hash(token))
 	if ok {
 		return view{}, true
 	}

@@ -80,7 +80,7 @@ func (d *Dashboard) findEndedLeases(r *request, text string) (*endedMatches, err
 	}
 	q.Page = page.Request{Limit: foundRows, Count: page.CountNone}
 	q.SearchBudget = findSearchBudget
-	found, err := d.Operator.Leases(r.Context(), r.Person, q)
+	found, err := d.Operator.Leases(r.Context(), r.User, q)
 	ended := &endedMatches{
 		HasMore:   found.Next != "" && !found.IsPartial,
 		IsPartial: found.IsPartial,
@@ -102,10 +102,10 @@ func (d *Dashboard) hasNewJob(r *request, text string) bool {
 	const clockError = 10 * time.Second // a job of a node whose clock is further behind shows with the next Board
 	since, _ := ulid.New(ulid.Timestamp(r.Board.Now.Add(-clockError)), nil)
 	q := operator.LeaseQuery{Search: text, FromID: since.String(), Page: page.Request{Limit: 1, Count: page.CountNone}}
-	if waiters, _ := d.Operator.Waiters(r.Context(), r.Person, operator.WaiterQuery(q)); len(waiters.Rows) > 0 {
+	if waiters, _ := d.Operator.Waiters(r.Context(), r.User, operator.WaiterQuery(q)); len(waiters.Rows) > 0 {
 		return true
 	}
-	leases, _ := d.Operator.Leases(r.Context(), r.Person, q)
+	leases, _ := d.Operator.Leases(r.Context(), r.User, q)
 	return len(leases.Rows) > 0
 }
 
@@ -154,7 +154,7 @@ func (d *Dashboard) findStoredScopes(r *request, text string) (operator.Found, e
 	if len(text) > 2*scope.MaxName { // a long link
 		return operator.Found{}, nil
 	}
-	return operator.FindScopesBriefly(r.Context(), d.Operator, r.Person, operator.ScopeQuery{Text: text, Limit: foundRows})
+	return operator.FindScopesBriefly(r.Context(), d.Operator, r.User, operator.ScopeQuery{Text: text, Limit: foundRows})
 }
 
 func (s search) matchesHolderOf(l *lease.Lease) bool {
@@ -172,7 +172,7 @@ func (d *Dashboard) addMatchingDevices(r *request, q search, data *findData) (by
 	}
 	data.Labels = map[string]device.Labels{}
 	matches := func(dev *inventory.Device) bool { return q.matchesAny(dev.Scope.String(), string(dev.Labels)) }
-	for _, dev := range d.Operator.FindDevices(r.Person, matches) {
+	for _, dev := range d.Operator.FindDevices(r.User, matches) {
 		data.Labels[dev.Scope.String()] = dev.Labels
 		if !listed[dev.Scope] {
 			data.Scopes = append(data.Scopes, r.Board.Scope(dev.Scope))
@@ -243,8 +243,8 @@ func (r *request) QueuePosition(w *waitqueue.Waiter) (out struct {
 	Scope    *overview.Scope
 	Position int
 }) {
-	if at := slices.IndexFunc(w.Scopes(), func(s scope.Scope) bool { return r.Person.Reads(s) }); at >= 0 {
-		out.Scope = r.Board.Scope(w.Asks[at].Scope)
+	if at := slices.IndexFunc(w.Scopes(), func(s scope.Scope) bool { return r.User.Reads(s) }); at >= 0 {
+		out.Scope = r.Board.Scope(w.ScopeRequests[at].Scope)
 		out.Position = slices.Index(out.Scope.Queue, w) + 1
 	}
 	return out

@@ -24,7 +24,7 @@ type releaseData struct {
 	Epoch  epoch.Epoch // that was asked for
 	Ended  lease.Lease // with that epoch, if it is ending, or among the latest that have ended
 
-	Preview operator.ReleaseForecast
+	Preview operator.ReleasePreview
 }
 
 // loadReleaseData reads the scope and the lease that the request names. Without an epoch that is the
@@ -66,7 +66,7 @@ func (d *Dashboard) showForceReleaseForm(r *request) (view, error) {
 	if data.Calls, err = d.Operator.CallsOf(r.Context(), data.Holder.Lease); err != nil {
 		return view{}, err
 	}
-	data.Preview, err = d.Operator.ForecastForceRelease(r.Context(), r.Person, data.Scope, data.Holder.Epoch, false)
+	data.Preview, err = d.Operator.PreviewForceRelease(r.Context(), r.User, data.Scope, data.Holder.Epoch, false)
 	return view{Template: "force-release", Nav: "leases", Data: data}, err
 }
 
@@ -99,7 +99,7 @@ func (d *Dashboard) decideForceRelease(r *request, s scope.Scope, decision opera
 	if err != nil {
 		return view{}, err
 	}
-	a, replayed, err := d.Operator.ForceRelease(r.Context(), r.Person, decision)
+	a, replayed, err := d.Operator.ForceRelease(r.Context(), r.User, decision)
 	isLate := a.Code == lease.AlreadyEnded || a.Reason == lease.WrongEpoch
 	switch {
 	case err != nil:
@@ -121,7 +121,7 @@ func (d *Dashboard) decideForceRelease(r *request, s scope.Scope, decision opera
 
 // findOwnRequest returns the pending request of the user for the same decision, or nil.
 func (d *Dashboard) findOwnRequest(r *request, s scope.Scope, decision operator.ForceRelease) (*lease.PendingForce, error) {
-	pending, err := d.Operator.PendingForceReleases(r.Context(), r.Person, s.String())
+	pending, err := d.Operator.PendingForceReleases(r.Context(), r.User, s.String())
 	if errors.Is(err, coordinator.ErrNotFound) { // the decision gives the right refusal
 		return nil, nil
 	}
@@ -135,7 +135,7 @@ func (d *Dashboard) findOwnRequest(r *request, s scope.Scope, decision operator.
 
 // HasRequested reports whether the user has made the request, and so cannot approve it.
 func (r *request) HasRequested(f lease.PendingForce) bool {
-	return strings.EqualFold(f.Actor, r.Person.Principal())
+	return strings.EqualFold(f.Actor, r.User.Principal())
 }
 
 // Asked returns the requests that a form with these values would confirm.
@@ -150,12 +150,12 @@ func (d releaseData) LeavesUnknown() bool {
 }
 
 // Certain returns the forecast if it does not depend on how the job stops, or nil.
-func (d releaseData) Certain() *operator.Forecast {
+func (d releaseData) Certain() *operator.Preview {
 	switch p := d.Preview; {
 	case p.Unclean != nil && d.LeavesUnknown():
 		return p.Unclean
-	case p.Unclean == nil || reflect.DeepEqual(buildForecastRows(p.Forecast), buildForecastRows(*p.Unclean)):
-		return &p.Forecast
+	case p.Unclean == nil || reflect.DeepEqual(buildForecastRows(p.Preview), buildForecastRows(*p.Unclean)):
+		return &p.Preview
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ func (d *Dashboard) showOpenUncheckedForm(r *request) (view, error) {
 	if s.Record.State != lease.Blocked || len(s.Held) > 0 {
 		return view{Redirect: scopePageURL(s.Scope)}, nil
 	}
-	preview, err := d.Operator.ForecastForceRelease(r.Context(), r.Person, s.Scope, s.Record.Epoch, true)
+	preview, err := d.Operator.PreviewForceRelease(r.Context(), r.User, s.Scope, s.Record.Epoch, true)
 	return view{Template: "open-unchecked", Nav: "blocked", Data: releaseData{scopeData: s, Preview: preview}}, err
 }
 

@@ -45,7 +45,7 @@ type forecastBench struct {
 	store     store.Store
 	sweeps    *sweeper.Maintenance
 	dashboard *Dashboard
-	reader    access.Person
+	reader    access.Operator
 	healthy   replicatest.Node
 	// running are the leases that their jobs release after usualHold.
 	running []lease.Lease
@@ -131,7 +131,7 @@ func (b *forecastBench) keep(duration time.Duration) {
 	b.release(l, nodes.Ending{Why: lease.Released, Succeeded: true, KeepFor: duration})
 }
 
-func (b *forecastBench) reserve(r operator.Promise) {
+func (b *forecastBench) reserve(r operator.ReservationRequest) {
 	r.CommandID = ulid.Make().String()
 	r.On = benchScope
 	r.Why = "the sale"
@@ -141,7 +141,7 @@ func (b *forecastBench) reserve(r operator.Promise) {
 }
 
 func (b *forecastBench) freeze(duration time.Duration) {
-	b.reserve(operator.Promise{Kind: reservation.Freeze, For: duration})
+	b.reserve(operator.ReservationRequest{Kind: reservation.Freeze, For: duration})
 }
 
 func (b *forecastBench) enqueue(holder string, wait time.Duration, isPatient bool) string {
@@ -181,9 +181,9 @@ var (
 // readPage returns the text of a page, with each time as the commands write it.
 func (b *forecastBench) readPage(show handler, address string) string {
 	r := &request{Request: httptest.NewRequestWithContext(b.t.Context(), "GET", address, nil), d: b.dashboard}
-	r.Person = b.reader
+	r.User = b.reader
 	var err error
-	r.Board, err = b.dashboard.Overview.Fresh(b.t.Context(), r.Person)
+	r.Board, err = b.dashboard.Overview.Fresh(b.t.Context(), r.User)
 	require.NoError(b.t, err)
 	v, err := show(r)
 	require.NoError(b.t, err)

@@ -57,7 +57,7 @@ func (b *forecastBench) checkLaterEvent(e laterEvent) {
 
 // freezeByPattern locks no scope, and so serves no queue.
 func (b *forecastBench) freezeByPattern(duration time.Duration) {
-	r := operator.Promise{CommandID: ulid.Make().String(), Kind: "freeze", On: "acme/environment:*", Why: "the sale", For: duration}
+	r := operator.ReservationRequest{CommandID: ulid.Make().String(), Kind: "freeze", On: "acme/environment:*", Why: "the sale", For: duration}
 	a, _, err := b.Operator.CreateReservation(b.t.Context(), replicatest.Admin(), r)
 	require.NoError(b.t, err)
 	require.Equal(b.t, lease.Done, a.Code, a.Detail)

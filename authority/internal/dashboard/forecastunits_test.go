@@ -29,13 +29,13 @@ func (b *forecastBench) keepUnits(durations ...time.Duration) {
 }
 
 func (b *forecastBench) reserveUnits(units int, duration time.Duration) {
-	b.reserve(operator.Promise{Kind: reservation.Units, Owner: "run:nightly", Units: units, For: duration})
+	b.reserve(operator.ReservationRequest{Kind: reservation.Units, Owner: "run:nightly", Units: units, For: duration})
 }
 
 // requestUnits returns the id of a request that has to wait.
 func (b *forecastBench) requestUnits(units int, wait time.Duration) string {
 	request := b.healthy.Acquisition(benchScope, "next", wait)
-	request.Asks[0].Units = units
+	request.ScopeRequests[0].Units = units
 	b.healthy.Acquire(request, lease.Queued)
 	b.step() // the next request is later in the queue
 	return request.ID
@@ -60,7 +60,7 @@ func (b *forecastBench) checkAllHappen(jobs []forecast.Job, holdFor time.Duratio
 			outcome := forecast.TimesOut
 			if w.State == waitqueue.Granted {
 				outcome = forecast.Starts
-				l, err := b.store.Lease(b.t.Context(), w.Asks[0].Lease)
+				l, err := b.store.Lease(b.t.Context(), w.ScopeRequests[0].Lease)
 				require.NoError(b.t, err)
 				held = append(held, b.healthy.Claim(*l))
 			}

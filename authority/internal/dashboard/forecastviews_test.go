@@ -113,7 +113,7 @@ func (b *forecastBench) enter(s states) (leaseID string) {
 		b.healthy.CutConnection(b.hold(b.healthy, "cancelled", holding{}))
 	}
 	if s.has(forecast.Reserved) {
-		b.reserve(operator.Promise{Kind: reservation.Units, Owner: "run:nightly", For: 6 * time.Minute})
+		b.reserve(operator.ReservationRequest{Kind: reservation.Units, Owner: "run:nightly", For: 6 * time.Minute})
 	}
 	if s.has(forecast.Frozen) {
 		b.freeze(7 * time.Minute)
@@ -160,7 +160,7 @@ func (b *forecastBench) readJobForecast(id string) forecast.Job {
 }
 
 func (b *forecastBench) readScopeForecast(id string) forecast.Scope {
-	of, err := b.Operator.ScopeForecast(b.t.Context(), b.reader, b.readWaiter(id).Asks[0].Scope)
+	of, err := b.Operator.ScopeForecast(b.t.Context(), b.reader, b.readWaiter(id).ScopeRequests[0].Scope)
 	require.NoError(b.t, err)
 	return of
 }
@@ -253,7 +253,7 @@ func TestForecast_PlannedFreeze(t *testing.T) {
 			t.Parallel()
 			b := startForecastBench(t, 1)
 			b.keep(5 * time.Minute)
-			b.reserve(operator.Promise{Kind: reservation.Freeze, StartsAt: b.clock.Now().Add(time.Minute), For: 6 * time.Minute})
+			b.reserve(operator.ReservationRequest{Kind: reservation.Freeze, StartsAt: b.clock.Now().Add(time.Minute), For: 6 * time.Minute})
 			id := b.enqueue("next", time.Hour, isPatient)
 			if isPatient { // that shows only when the job outlives the start of the freeze
 				b.advance(2 * time.Minute)
@@ -272,12 +272,12 @@ func TestForecast_NamesNoHiddenScope(t *testing.T) {
 	b := startForecastBench(t, 1)
 	b.RegisterWith("dying", nodes.Registration{Grace: time.Minute}).Hold(hidden, "secret-job")
 	request := b.healthy.Acquisition(benchScope, "next", time.Hour)
-	request.Asks = append(request.Asks, nodes.Ask{Scope: hidden, Lease: ulid.Make().String()})
+	request.ScopeRequests = append(request.ScopeRequests, nodes.ScopeRequest{Scope: hidden, Lease: ulid.Make().String()})
 	b.healthy.Acquire(request, lease.Queued)
 	b.advance(time.Minute + benchStep)
 	require.Contains(t, b.readPage(b.dashboard.showJobPage, "/job?id="+request.ID), "run:secret-job loses its lease")
 
-	b.reader = access.Person{Name: "kim", Roles: []access.Role{access.Read}, Tenants: []string{"acme"}}
+	b.reader = access.Operator{Name: "kim", Roles: []access.Role{access.Read}, Tenants: []string{"acme"}}
 	require.Equal(t, forecast.Unknown, b.readJobForecast(request.ID).Outcome)
 	require.NotContains(t, b.readPage(b.dashboard.showJobPage, "/job?id="+request.ID), "secret")
 	require.NotContains(t, b.readPage(b.dashboard.showHomePage, "/"), "secret")

@@ -82,7 +82,7 @@ func (r *request) showUnchanged(why string, show handler) (view, error) {
 
 // refreshBoard makes the next page show what this request has changed.
 func (r *request) refreshBoard() {
-	if b, err := r.d.Overview.Fresh(r.Context(), r.Person); err == nil {
+	if b, err := r.d.Overview.Fresh(r.Context(), r.User); err == nil {
 		r.Board = b
 	}
 }
@@ -195,7 +195,7 @@ func (row forecastRow) Shown() []forecastItem {
 func (row forecastRow) Unlisted() int { return len(row.Items) - len(row.Shown()) }
 
 // buildForecastRows returns the lines that name something.
-func buildForecastRows(f operator.Forecast) []forecastRow {
+func buildForecastRows(f operator.Preview) []forecastRow {
 	return filterRows([]forecastRow{
 		{Label: "Leases that end", Items: holderItems(f.Ended), namesAll: true},
 		{Label: "Leases that continue", Items: holderItems(f.Kept), namesAll: true},

@@ -53,7 +53,7 @@ func newBusyRow(b *overview.Board, s overview.BusyScope) busyRow {
 
 func (d *Dashboard) showHomePage(r *request) (view, error) {
 	data := buildHomeData(r.Board)
-	decided, err := d.decisions.getOrLoad(r.Board.Now, r.Person, func() ([]auditRow, error) { return d.loadHomeDecisions(r) })
+	decided, err := d.decisions.getOrLoad(r.Board.Now, r.User, func() ([]auditRow, error) { return d.loadHomeDecisions(r) })
 	data.Decided = decided
 	return view{Template: "home", Nav: "home", Shape: fixedShape, Data: data}, err
 }
@@ -110,7 +110,7 @@ func (d *Dashboard) showHealthPage(r *request) (view, error) {
 	if r.Value("run") == "" {
 		return view{Template: "authority", Shape: fixedShape}, nil
 	}
-	_, err := d.Doctor.Fresh(r.Context(), r.Person)
+	_, err := d.Doctor.Fresh(r.Context(), r.User)
 	return view{Redirect: "/authority"}, err
 }
 

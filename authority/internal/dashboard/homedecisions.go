@@ -23,7 +23,7 @@ type decisionCache struct {
 }
 
 // getOrLoad calls load once for each time of a board and each set of rights. Nobody may change the rows.
-func (c *decisionCache) getOrLoad(boardAt time.Time, p access.Person, load func() ([]auditRow, error)) ([]auditRow, error) {
+func (c *decisionCache) getOrLoad(boardAt time.Time, p access.Operator, load func() ([]auditRow, error)) ([]auditRow, error) {
 	// Only administrators see the decisions about nodes and sites.
 	rights := fmt.Sprintf("%q %q", p.Patterns(access.Read), p.Patterns(access.Admin))
 

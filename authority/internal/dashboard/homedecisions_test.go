@@ -36,13 +36,13 @@ func TestSelectHomeDecisions_LeavesOutJoinTokens(t *testing.T) {
 
 func TestDecisionCache_LoadsOnceForEachBoardAndRights(t *testing.T) {
 	t.Parallel()
-	user := func(name string, role access.Role, tenant string) access.Person {
-		return access.Person{Name: name, Roles: []access.Role{role}, Tenants: []string{tenant}}
+	user := func(name string, role access.Role, tenant string) access.Operator {
+		return access.Operator{Name: name, Roles: []access.Role{role}, Tenants: []string{tenant}}
 	}
 	boardAt := time.Now()
 	for name, tc := range map[string]struct {
 		boardAt time.Time
-		user    access.Person
+		user    access.Operator
 		loads   int
 	}{
 		"the same rights": {boardAt, user("oncall-2", access.Read, "*"), 1},

@@ -25,7 +25,7 @@ type jobData struct {
 }
 
 func (d *Dashboard) loadJobData(r *request) (data jobData, err error) {
-	if data.Request, err = d.Operator.ExplainRequest(r.Context(), r.Person, r.Value("id")); err != nil || data.State != operator.RequestWaiting {
+	if data.Request, err = d.Operator.ExplainRequest(r.Context(), r.User, r.Value("id")); err != nil || data.State != operator.RequestWaiting {
 		return data, err
 	}
 	if data.Of, err = d.loadScopeData(r, data.blockingScope().String()); err != nil {

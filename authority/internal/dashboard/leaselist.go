@@ -77,7 +77,7 @@ func (d *Dashboard) parseEndedLeasesQuery(r *request, text string) (q operator.L
 	if _, errScope := scope.Parse(text); err != nil || errScope != nil {
 		return q, err
 	}
-	history, err := d.Operator.Leases(r.Context(), r.Person, operator.LeaseQuery{Scope: text, Ended: true, Page: page.Request{Limit: 1, Count: page.CountNone}})
+	history, err := d.Operator.Leases(r.Context(), r.User, operator.LeaseQuery{Scope: text, Ended: true, Page: page.Request{Limit: 1, Count: page.CountNone}})
 	if len(history.Rows) > 0 {
 		q.Scope = text
 		q.Search = ""
@@ -103,7 +103,7 @@ func (d *Dashboard) loadEndedLeases(r *request, data *leasesData) error {
 	}
 	q.Page = r.storePageRequest()
 	q.SearchBudget = endedSearchBudget
-	found, err := d.Operator.Leases(r.Context(), r.Person, q)
+	found, err := d.Operator.Leases(r.Context(), r.User, q)
 	for _, row := range found.Rows {
 		data.Ended = append(data.Ended, row.Lease)
 	}
@@ -180,7 +180,7 @@ func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
 		if isDone {
 			return nil, nil
 		}
-		found, err := d.Operator.Leases(ctx, r.Person, q)
+		found, err := d.Operator.Leases(ctx, r.User, q)
 		for _, row := range found.Rows {
 			rows = append(rows, toEndedExportRow(row.Lease))
 		}

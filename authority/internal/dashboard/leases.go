@@ -25,13 +25,13 @@ type leaseData struct {
 }
 
 func (d *Dashboard) showLeasePage(r *request) (view, error) {
-	history, err := d.Operator.LeaseHistory(r.Context(), r.Person, r.Value("id"))
+	history, err := d.Operator.LeaseHistory(r.Context(), r.User, r.Value("id"))
 	if err != nil {
 		return view{}, err
 	}
 	data := leaseData{LeaseHistory: history}
 	if history.Lease.State != lease.Ended {
-		if data.Forecast, err = d.Operator.ScopeForecast(r.Context(), r.Person, history.Lease.Scope); err != nil {
+		if data.Forecast, err = d.Operator.ScopeForecast(r.Context(), r.User, history.Lease.Scope); err != nil {
 			return view{}, err
 		}
 	}
@@ -80,7 +80,7 @@ func (d *Dashboard) showWaitingPage(r *request) (view, error) {
 		Stuck:   len(filterRows(rows, func(s *overview.Scope) bool { return s.State.NeedsOperator() })),
 		Window:  picture.Last(r.Board.Now, time.Hour),
 		Chains:  r.Board.Chains(shownChains),
-		Lost:    d.Overview.Losses(r.Context(), r.Person),
+		Lost:    d.Overview.Losses(r.Context(), r.User),
 	}
 	data.Rows, data.Pager = paginateRows(r, rows)
 	return view{Template: "waiting", Nav: "waiting", Shape: fixedShape, Data: data}, nil

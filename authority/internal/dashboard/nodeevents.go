@@ -29,7 +29,7 @@ func (d *Dashboard) showNodePage(r *request) (view, error) {
 		return view{}, err
 	}
 	data := nodePageData{nodeData: node}
-	history, err := d.Operator.NodeHistory(r.Context(), r.Person, node.Name, node.Tenants, listNodeEventActions())
+	history, err := d.Operator.NodeHistory(r.Context(), r.User, node.Name, node.Tenants, listNodeEventActions())
 	if err == nil { // an operator needs the rest of the page also while the store is slow
 		data.History = &history
 	}

@@ -87,7 +87,7 @@ func (d *Dashboard) showNodesPage(r *request) (view, error) {
 }
 
 func (d *nodesData) matchesFilter(n *overview.Node) bool {
-	ends := n.Row.Standing.Certificate.ExpiresAt
+	ends := n.Row.Stored.Certificate.ExpiresAt
 	return (d.State.matchesFilter(string(n.State)) || d.State.Chosen == shaky && n.Shaky()) &&
 		(d.Certificate.selectsAll() || !ends.IsZero() && ends.Sub(d.Window.Now) < certExpiresSoon)
 }
@@ -207,7 +207,7 @@ func wereUncertainTogether(a, b *overview.Node) bool {
 type revokeData struct {
 	nodeData
 	NeedApproval []string // its scopes whose force release needs two operators
-	Preview      operator.RevokeForecast
+	Preview      operator.RevokePreview
 }
 
 // loadNodeData finds the node that the request names. t tells nodes of one name apart.
@@ -288,7 +288,7 @@ func (d *Dashboard) showRevokeNodeForm(r *request) (view, error) {
 		held = append(held, h.Lease.Scope)
 	}
 	data := revokeData{nodeData: node, NeedApproval: d.Operator.ScopesNeedingApproval(held)}
-	data.Preview, err = d.Operator.ForecastRevokeNode(r.Context(), r.Person, *node.Row)
+	data.Preview, err = d.Operator.PreviewRevokeNode(r.Context(), r.User, *node.Row)
 	return view{Template: "revoke", Nav: "nodes", Data: data}, err
 }
 
@@ -300,7 +300,7 @@ func (d *Dashboard) submitRevokeNode(r *request) (view, error) {
 	if err := r.checkTypedName("name", n.Name); err != nil {
 		return view{}, err
 	}
-	parting, err := d.Operator.RevokeNode(r.Context(), r.Person, operator.NodeDecision{Node: n.Name, Tenants: n.Tenants, Reason: r.Value("reason")})
+	parting, err := d.Operator.RevokeNode(r.Context(), r.User, operator.NodeDecision{Node: n.Name, Tenants: n.Tenants, Reason: r.Value("reason")})
 	if earlier := parting.Earlier; err == nil && !earlier.At.IsZero() {
 		text := fmt.Sprintf("it was revoked by %s %s. It stays revoked, and the audit log has your decision too",
 			actorDisplayName(earlier.By), r.describeDecision(earlier.At, earlier.Reason))

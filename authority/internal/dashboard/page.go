@@ -122,10 +122,10 @@ func (d *Dashboard) signedInHandler(name string, h handler) http.Handler {
 		if name == "sign-in" { // signing out needs neither a role nor the board
 			return h(r)
 		}
-		if err := r.Person.May(access.Read); err != nil {
+		if err := r.User.May(access.Read); err != nil {
 			return view{}, err
 		}
-		if r.Board, err = d.Overview.Latest(r.Context(), r.Person); err != nil && name != "authority" { // the checks say what is wrong with the store
+		if r.Board, err = d.Overview.Latest(r.Context(), r.User); err != nil && name != "authority" { // the checks say what is wrong with the store
 			return view{}, err
 		}
 		return h(r)
@@ -149,9 +149,9 @@ func (d *Dashboard) prepareResponse(w http.ResponseWriter, r *request, v view) (
 	f := frame{request: r, view: v}
 	f.Solo = f.Solo || r.Secret == ""
 	if !f.Solo {
-		f.Health, _ = d.Doctor.Latest(r.Person) // without a report, the footer has only the link
-		f.Site = d.Sites.Notice(r.Person)
-		f.Recovery = d.Operator.RecoveryState(r.Person)
+		f.Health, _ = d.Doctor.Latest(r.User) // without a report, the footer has only the link
+		f.Site = d.Sites.Notice(r.User)
+		f.Recovery = d.Operator.RecoveryState(r.User)
 	}
 	var page bytes.Buffer
 	if err := d.templates.renderPage(&page, v.Template, f); err != nil {
@@ -230,7 +230,7 @@ func (d *Dashboard) errorView(r *request, err error) view {
 		return messageView(http.StatusServiceUnavailable, "It is unknown whether your decision was stored.",
 			"the database did not respond. Reload this page to send the same decision again: it takes effect once")
 	}
-	r.Board = d.Overview.LastSeen(r.Person)
+	r.Board = d.Overview.LastSeen(r.User)
 	return view{Template: "error", Status: http.StatusServiceUnavailable, Shape: "error"}
 }
 
@@ -252,7 +252,7 @@ type missingRole struct {
 
 // Lacks returns nil if the user has a role on a scope or pattern.
 func (r *request) Lacks(role access.Role, on any) *missingRole {
-	if r.Person.MayOn(role, string(toVerbatim(on))) == nil {
+	if r.User.MayOn(role, string(toVerbatim(on))) == nil {
 		return nil
 	}
 	return &missingRole{Role: role, Who: r.WhoMay(role, on)}
@@ -261,7 +261,7 @@ func (r *request) Lacks(role access.Role, on any) *missingRole {
 // WhoMay names the users and groups that have a role on a scope or pattern. It names nobody where
 // the user reads nothing.
 func (r *request) WhoMay(role access.Role, on any) []string {
-	if text := string(toVerbatim(on)); r.Person.MayOnPart(access.Read, text) {
+	if text := string(toVerbatim(on)); r.User.MayOnPart(access.Read, text) {
 		return r.d.Users.WhoMay(role, text)
 	}
 	return nil
@@ -269,23 +269,23 @@ func (r *request) WhoMay(role access.Role, on any) []string {
 
 // LacksEverywhere returns nil if the user has a role anywhere.
 func (r *request) LacksEverywhere(role access.Role) *missingRole {
-	if r.Person.May(role) == nil {
+	if r.User.May(role) == nil {
 		return nil
 	}
 	return r.Lacks(role, access.WholeTenant(r.SomeTenant()))
 }
 
 // Hide replaces the names of scopes that the user may not read.
-func (r *request) Hide(text string) string { return operator.ViewOf(r.Person).Text(text) }
+func (r *request) Hide(text string) string { return operator.ViewOf(r.User).Text(text) }
 
 // ReadsAll reports whether the user reads every scope of every tenant.
-func (r *request) ReadsAll() bool { return slices.Contains(r.Person.Patterns(access.Read), "*") }
+func (r *request) ReadsAll() bool { return slices.Contains(r.User.Patterns(access.Read), "*") }
 
 // SomeTenant returns a tenant of the user, for examples.
 func (r *request) SomeTenant() string {
 	var own, ofNode string
 	if !r.ReadsAll() {
-		own, _, _ = strings.Cut(strings.Join(firstN(r.Person.Patterns(access.Read), 1), ""), "/")
+		own, _, _ = strings.Cut(strings.Join(firstN(r.User.Patterns(access.Read), 1), ""), "/")
 	}
 	if r.Board != nil && len(r.Board.Nodes) > 0 {
 		ofNode = r.Board.Nodes[0].Tenant()
@@ -302,7 +302,7 @@ type grant struct {
 // Roles returns the roles of the user.
 func (r *request) Roles() (out []grant) {
 	for _, role := range access.Roles() {
-		if on := r.Person.Patterns(role); len(on) > 0 {
+		if on := r.User.Patterns(role); len(on) > 0 {
 			out = append(out, grant{role, on})
 		}
 	}

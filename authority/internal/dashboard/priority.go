@@ -15,7 +15,7 @@ import (
 // LacksToMove returns nil if the user may change the priority of the job.
 func (r *request) LacksToMove(j priorityData) *missingRole {
 	for _, s := range j.Scopes {
-		if !operator.MayPrioritize(r.Person, s) {
+		if !operator.MayPrioritize(r.User, s) {
 			return r.Lacks(access.ManageReservation, s)
 		}
 	}
@@ -24,7 +24,7 @@ func (r *request) LacksToMove(j priorityData) *missingRole {
 
 type priorityData struct {
 	jobData
-	Preview *operator.Forecast // nil until a priority is given
+	Preview *operator.Preview // nil until a priority is given
 }
 
 // NewPosition returns the position of the job after the decision, or 0 if it then waits no more.
@@ -40,10 +40,10 @@ func (d *Dashboard) showPriorityForm(r *request) (view, error) {
 	}
 	data := priorityData{jobData: job}
 	if r.IsResent() {
-		var forecast operator.Forecast
+		var forecast operator.Preview
 		priority, problem := r.parsePriorityField()
 		if problem == nil {
-			forecast, problem = d.Operator.ForecastPrioritize(r.Context(), r.Person, job.Job.Request, priority)
+			forecast, problem = d.Operator.PreviewPrioritize(r.Context(), r.User, job.Job.Request, priority)
 		}
 		data.Preview, err = toPreview(r, forecast, problem)
 	}
@@ -63,7 +63,7 @@ func (d *Dashboard) submitPriority(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	a, replayed, err := d.Operator.Prioritize(r.Context(), r.Person, operator.NewPriority{
+	a, replayed, err := d.Operator.Prioritize(r.Context(), r.User, operator.NewPriority{
 		CommandID: r.Value("command"),
 		Request:   r.Value("id"),
 		Priority:  priority,

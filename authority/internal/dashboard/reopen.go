@@ -18,7 +18,7 @@ func (d *Dashboard) submitOutcomesAndReopen(r *request) (view, error) {
 	for _, id := range r.PostForm["call"] {
 		checked.Resolutions = append(checked.Resolutions, lease.Resolution{Effect: id, Outcome: effect.State(r.Value("outcome-" + id)), Seen: r.Value("seen")})
 	}
-	answers, err := d.Operator.Reopen(r.Context(), r.Person, r.buildReopenCommand(checked))
+	answers, err := d.Operator.Reopen(r.Context(), r.User, r.buildReopenCommand(checked))
 	if err == nil {
 		err = errorIfRejected(answers[0].Answer, false, nil)
 	}

@@ -51,7 +51,7 @@ func (d *Dashboard) showReservationsPage(r *request) (view, error) {
 		}
 	}
 	if id := r.Value("id"); id != "" {
-		stored, err := d.Operator.FindReservation(r.Context(), r.Person, id)
+		stored, err := d.Operator.FindReservation(r.Context(), r.User, id)
 		if err != nil {
 			return view{}, err
 		}
@@ -85,11 +85,11 @@ func (d reservationsData) Lane(p reservation.Reservation) template.HTML {
 }
 
 // MayReserve reports whether the user may reserve any scope.
-func (r *request) MayReserve() bool { return operator.MayReserveAnywhere(r.Person) }
+func (r *request) MayReserve() bool { return operator.MayReserveAnywhere(r.User) }
 
 // LacksToReserve returns nil if the user may make or end the reservation, freeze or drain.
 func (r *request) LacksToReserve(p reservation.Reservation) *missingRole {
-	if operator.MayReserve(r.Person, p) {
+	if operator.MayReserve(r.User, p) {
 		return nil
 	}
 	return r.Lacks(access.ManageReservation, p.On)
@@ -101,7 +101,7 @@ func (r *request) showReservationResult(a lease.Answer, replayed bool, err error
 	if err := errorIfRejected(a, replayed, err); err != nil {
 		return view{}, err
 	}
-	stored := operator.ViewOf(r.Person).Reservation(*a.Reservation)
+	stored := operator.ViewOf(r.User).Reservation(*a.Reservation)
 	switch {
 	case a.Code == lease.AlreadyEnded:
 		return messageView(http.StatusConflict, "Nothing was changed.", describeEarlierEnd(stored)), nil
@@ -147,11 +147,11 @@ func reservationNoun(p reservation.Reservation) string {
 
 type liftData struct {
 	reservation.Reservation
-	Preview *operator.Forecast
+	Preview *operator.Preview
 }
 
 func (d *Dashboard) showReleaseReservationForm(r *request) (view, error) {
-	found, err := d.Operator.FindReservation(r.Context(), r.Person, r.Value("id"))
+	found, err := d.Operator.FindReservation(r.Context(), r.User, r.Value("id"))
 	if err != nil {
 		return view{}, err
 	}
@@ -159,12 +159,12 @@ func (d *Dashboard) showReleaseReservationForm(r *request) (view, error) {
 		return view{Redirect: pageURL(reservationsPath, "id", found.ID)}, nil
 	}
 	data := liftData{Reservation: found}
-	forecast, err := d.Operator.ForecastReleaseReservation(r.Context(), r.Person, data.ID)
+	forecast, err := d.Operator.PreviewReleaseReservation(r.Context(), r.User, data.ID)
 	forecast.Kept = nil // those of a freeze are incomplete, and no lease ends
 	data.Preview, err = toPreview(r, forecast, err)
 	return view{Template: "lift", Nav: "reservations", Data: data}, err
 }
 
 func (d *Dashboard) submitReleaseReservation(r *request) (view, error) {
-	return r.showReservationResult(d.Operator.ReleaseReservation(r.Context(), r.Person, r.Value("command"), r.Value("id"), r.Value("reason")))
+	return r.showReservationResult(d.Operator.ReleaseReservation(r.Context(), r.User, r.Value("command"), r.Value("id"), r.Value("reason")))
 }

@@ -23,7 +23,7 @@ type freezeData struct {
 	Period   *periodPreview
 	Matches  operator.Found
 	Held     int
-	Preview  *operator.Forecast
+	Preview  *operator.Preview
 	Overlaps []reservation.Reservation
 	Lack     *missingRole
 }
@@ -44,7 +44,7 @@ func (d *Dashboard) showFreezeForm(r *request) (_ view, err error) {
 	hit := func(s *overview.Scope) bool { return scope.Match(data.Pattern, s.Name) }
 	data.Held = len(filterRows(r.Board.Leases, func(h *overview.Held) bool { return hit(h.Of) }))
 	data.Overlaps = firstN(filterRows(r.Board.Reservations, func(p reservation.Reservation) bool { return scope.Overlap(p.On, data.Pattern) }), shownRisk)
-	if data.Matches, err = d.Operator.FindScopes(r.Context(), r.Person, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3}); err != nil {
+	if data.Matches, err = d.Operator.FindScopes(r.Context(), r.User, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3}); err != nil {
 		return v, err
 	}
 	data.Preview, err = d.previewReservation(r, r.parseFreezeForm)
@@ -55,8 +55,8 @@ func (d *Dashboard) showFreezeForm(r *request) (_ view, err error) {
 }
 
 // previewReservation assumes a short time as long as the form has no end.
-func (d *Dashboard) previewReservation(r *request, parse func() (operator.Promise, error)) (*operator.Forecast, error) {
-	var forecast operator.Forecast
+func (d *Dashboard) previewReservation(r *request, parse func() (operator.ReservationRequest, error)) (*operator.Preview, error) {
+	var forecast operator.Preview
 	want, err := parse()
 	if want.ExpiresAt.IsZero() {
 		want.For = time.Minute
@@ -67,8 +67,8 @@ func (d *Dashboard) previewReservation(r *request, parse func() (operator.Promis
 	return toPreview(r, forecast, err)
 }
 
-func (d *Dashboard) forecastReservation(r *request, want operator.Promise) (operator.Forecast, error) {
-	forecast, err := d.Operator.ForecastReservation(r.Context(), r.Person, want)
+func (d *Dashboard) forecastReservation(r *request, want operator.ReservationRequest) (operator.Preview, error) {
+	forecast, err := d.Operator.PreviewReservation(r.Context(), r.User, want)
 	for i, text := range forecast.Rejections {
 		forecast.Rejections[i] = withOwnerDisplayNames(text)
 	}
@@ -78,14 +78,14 @@ func (d *Dashboard) forecastReservation(r *request, want operator.Promise) (oper
 // withOwnerDisplayNames names the owners in the text of a conflict as the rest of a page does.
 func withOwnerDisplayNames(text string) string {
 	for _, word := range []string{" of ", " by ", " for "} {
-		text = strings.ReplaceAll(text, word+access.PersonPrefix, word)
+		text = strings.ReplaceAll(text, word+access.OperatorPrefix, word)
 	}
 	return text
 }
 
-func (r *request) parseFreezeForm() (operator.Promise, error) {
+func (r *request) parseFreezeForm() (operator.ReservationRequest, error) {
 	from, until, err := r.parsePeriodFields("until")
-	return operator.Promise{CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.scopePatternField(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until}, err
+	return operator.ReservationRequest{CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.scopePatternField(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until}, err
 }
 
 // submitFreeze freezes only the pattern and the times that its preview has shown.
@@ -96,12 +96,12 @@ func (d *Dashboard) submitFreeze(r *request) (view, error) {
 	return d.createReservation(r, r.parseFreezeForm)
 }
 
-func (d *Dashboard) createReservation(r *request, parse func() (operator.Promise, error)) (view, error) {
+func (d *Dashboard) createReservation(r *request, parse func() (operator.ReservationRequest, error)) (view, error) {
 	want, err := parse()
 	if err != nil {
 		return view{}, err
 	}
-	return r.showReservationResult(d.Operator.CreateReservation(r.Context(), r.Person, want))
+	return r.showReservationResult(d.Operator.CreateReservation(r.Context(), r.User, want))
 }
 
 func canonicalPattern(text string) string {
@@ -148,7 +148,7 @@ type reserveData struct {
 
 	// Both are nil until a scope and a time are given.
 	Period  *periodPreview
-	Preview *operator.Forecast
+	Preview *operator.Preview
 }
 
 func (d *Dashboard) showReserveForm(r *request) (_ view, err error) {
@@ -167,13 +167,13 @@ func (d *Dashboard) showReserveForm(r *request) (_ view, err error) {
 	return view{Template: "reserve", Nav: "reservations", Data: data}, err
 }
 
-func (r *request) parseReserveForm() (operator.Promise, error) {
+func (r *request) parseReserveForm() (operator.ReservationRequest, error) {
 	from, until, err := r.parsePeriodFields("for")
 	units, errUnits := usertext.Int(cmp.Or(r.Value("units"), "1"))
 	if err == nil && (errUnits != nil || units < 1) {
 		err = &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
 	}
-	return operator.Promise{
+	return operator.ReservationRequest{
 		CommandID: r.Value("command"),
 		On:        r.scopePatternField(),
 		Units:     units,

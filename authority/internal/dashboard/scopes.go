@@ -46,7 +46,7 @@ func (d *Dashboard) showScopesPage(r *request) (view, error) {
 	if r.wantsExport() {
 		return d.exportScopes(r)
 	}
-	found, err := d.Operator.Scopes(r.Context(), r.Person, r.readScopePattern(), r.storePageRequest())
+	found, err := d.Operator.Scopes(r.Context(), r.User, r.readScopePattern(), r.storePageRequest())
 	if err != nil {
 		return view{}, err
 	}
@@ -65,7 +65,7 @@ func (r *request) LeaseOfListed(s operator.ListedScope) *lease.Lease {
 
 // exportScopes returns the rows of all pages.
 func (d *Dashboard) exportScopes(r *request) (view, error) {
-	all, err := operator.NewScopeExport(r.Context(), d.Operator, r.Person, r.readScopePattern())
+	all, err := operator.NewScopeExport(r.Context(), d.Operator, r.User, r.readScopePattern())
 	if err != nil {
 		return view{}, err
 	}
@@ -115,7 +115,7 @@ type scopeData struct {
 	Window  picture.Window
 	Device  *operator.Device // on the page of a scope that is in the inventory
 
-	Reopening operator.Forecast // of a closed scope that the user may reopen
+	Reopening operator.Preview // of a closed scope that the user may reopen
 
 	r *request
 }
@@ -130,7 +130,7 @@ type liveLease struct {
 }
 
 func (d *Dashboard) loadScopeData(r *request, text string) (*scopeData, error) {
-	s, err := d.Operator.Situation(r.Context(), r.Person, text)
+	s, err := d.Operator.Situation(r.Context(), r.User, text)
 	if err != nil {
 		return nil, err
 	}
@@ -141,8 +141,8 @@ func (d *Dashboard) loadScopeData(r *request, text string) (*scopeData, error) {
 		h.Word = overview.StateOf(l, h.Host, s.Usual, now)
 		data.Holders = append(data.Holders, h)
 	}
-	if at := slices.IndexFunc(s.Promises, func(p reservation.Reservation) bool { return p.State == reservation.Active }); at >= 0 {
-		data.Shut = &s.Promises[at]
+	if at := slices.IndexFunc(s.Reservations, func(p reservation.Reservation) bool { return p.State == reservation.Active }); at >= 0 {
+		data.Shut = &s.Reservations[at]
 	}
 	data.Window = picture.Before(now, data.timelineStart(now))
 	return data, nil
@@ -186,7 +186,7 @@ func (d *Dashboard) showPresentScope(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	if s.Device, err = d.Operator.Device(r.Context(), r.Person, s.Scope); err != nil {
+	if s.Device, err = d.Operator.Device(r.Context(), r.User, s.Scope); err != nil {
 		return view{}, err
 	}
 	if s.Closure != nil {
@@ -205,8 +205,8 @@ func (d *Dashboard) showClosedScope(r *request, s *scopeData) (_ view, err error
 			return view{}, err
 		}
 	}
-	if r.Person.MayOn(s.Role(), s.Scope.String()) == nil {
-		s.Reopening, err = d.Operator.ForecastReopen(r.Context(), r.Person, []operator.Closure{*c})
+	if r.User.MayOn(s.Role(), s.Scope.String()) == nil {
+		s.Reopening, err = d.Operator.PreviewReopen(r.Context(), r.User, []operator.Closure{*c})
 	}
 	shape := fmt.Sprint(c.Record.Epoch, c.Cause, len(c.Calls), c.Unreported(), c.Present.ID, c.Checklist().IsFinal, c.Verdict.Step)
 	nav := "blocked"
@@ -289,7 +289,7 @@ func (s *scopeData) Shown() []liveLease { return firstN(s.Holders, shownHolders)
 
 // Notes returns the reservations that are in force, or begin first.
 func (s *scopeData) Notes() []reservation.Reservation {
-	return firstN(slices.SortedFunc(slices.Values(s.Promises), func(a, b reservation.Reservation) int { return a.StartsAt.Compare(b.StartsAt) }), shownReservations)
+	return firstN(slices.SortedFunc(slices.Values(s.Reservations), func(a, b reservation.Reservation) int { return a.StartsAt.Compare(b.StartsAt) }), shownReservations)
 }
 
 // Former returns the former holders that get a line.
@@ -336,7 +336,7 @@ func (s *scopeData) buildQueueRow(at int) queueRow {
 	for _, other := range q.Scopes() {
 		switch {
 		case other == s.Scope:
-		case s.r.Person.Reads(other):
+		case s.r.User.Reads(other):
 			q.Others = append(q.Others, s.r.Board.Scope(other))
 		default:
 			q.Hidden++
@@ -393,7 +393,7 @@ func (d *Dashboard) showScopeAtPage(r *request) (view, error) {
 	var data scopeAtData
 	at, err := r.parseTimeField("at", timetext.Last)
 	if err == nil {
-		data.PastScope, err = d.Operator.ScopeAt(r.Context(), r.Person, r.Value("s"), at)
+		data.PastScope, err = d.Operator.ScopeAt(r.Context(), r.User, r.Value("s"), at)
 	}
 	if err == nil {
 		data.Window = data.chooseWindow(d.Operator.StoreNow())

@@ -37,7 +37,7 @@ func (d *Dashboard) beginOIDC(r *request) (view, error) {
 	}
 	to, err := d.OIDC.Begin(r.out, r.Request, sanitizeRedirectPath(r.Value("next")))
 	if err != nil {
-		return d.finishSignInAttempt(r, "oidc", access.Person{}, "", err)
+		return d.finishSignInAttempt(r, "oidc", access.Operator{}, "", err)
 	}
 	return view{Redirect: template.URL(to)}, nil
 }
@@ -51,7 +51,7 @@ func (d *Dashboard) finishOIDC(r *request) (view, error) {
 }
 
 // finishSignInAttempt counts and logs the attempt. It redirects to next, or shows the form again.
-func (d *Dashboard) finishSignInAttempt(r *request, method string, p access.Person, next string, err error) (view, error) {
+func (d *Dashboard) finishSignInAttempt(r *request, method string, p access.Operator, next string, err error) (view, error) {
 	if err != nil {
 		d.metrics.signIns.WithLabelValues(method, "refused").Inc()
 		d.Log.Warn("sign-in refused", zap.String("method", method), zap.String("from", r.RemoteAddr), zap.Error(err))
@@ -65,7 +65,7 @@ func (d *Dashboard) finishSignInAttempt(r *request, method string, p access.Pers
 
 func (d *Dashboard) signOut(r *request) (view, error) {
 	if err := d.Sessions.End(r.out, r.Request); err != nil {
-		d.Log.Warn("a sign-out was not stored", zap.String("actor", r.Person.Principal()), zap.Error(err))
+		d.Log.Warn("a sign-out was not stored", zap.String("actor", r.User.Principal()), zap.Error(err))
 		r.Session = signin.Session{}
 		return messageView(http.StatusServiceUnavailable, "Only this browser is signed out.",
 			"the database did not respond, so a copy of its cookie may work until the session expires. If there can be a copy, replace your token"), nil

@@ -35,7 +35,7 @@ type sitesData struct {
 
 // showSitesPage asks the other sites only on request, because one that is cut off responds late.
 func (d *Dashboard) showSitesPage(r *request) (view, error) {
-	all, err := d.Sites.Overview(r.Context(), r.Person)
+	all, err := d.Sites.Overview(r.Context(), r.User)
 	if err != nil {
 		return view{}, err
 	}
@@ -47,7 +47,7 @@ func (d *Dashboard) showSitesPage(r *request) (view, error) {
 	data.Compared = r.Value("compare") != "" && len(all.Sites) > 0
 	if data.Compared {
 		v.Shape = ""
-		data.Warnings, err = d.Sites.Warnings(r.Context(), r.Person)
+		data.Warnings, err = d.Sites.Warnings(r.Context(), r.User)
 	}
 	return v, err
 }
@@ -75,7 +75,7 @@ func (d *Dashboard) loadDomainData(r *request) (*domainData, error) {
 	if err != nil {
 		return nil, input.ScopeError("domain", text, err)
 	}
-	all, err := d.Sites.Overview(r.Context(), r.Person)
+	all, err := d.Sites.Overview(r.Context(), r.User)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (d *Dashboard) loadDomainData(r *request) (*domainData, error) {
 			data.Domain = known
 		}
 	}
-	if data.Pattern == "" || (asked != domain.Rest && !r.Person.MayOnPart(access.Read, string(asked))) {
+	if data.Pattern == "" || (asked != domain.Rest && !r.User.MayOnPart(access.Read, string(asked))) {
 		return nil, fmt.Errorf("domain %s: %w: this authority has no other site, or you cannot see these scopes", asked, coordinator.ErrNotFound)
 	}
 	return data, nil
@@ -93,8 +93,8 @@ func (d *Dashboard) loadDomainData(r *request) (*domainData, error) {
 
 func (d *Dashboard) showDomainPage(r *request) (view, error) {
 	data, err := d.loadDomainData(r)
-	if err == nil && data.Handover.To != "" && r.Person.MayOn(access.Read, string(data.Pattern)) == nil {
-		data.Domain, err = d.Sites.Domain(r.Context(), r.Person, string(data.Pattern))
+	if err == nil && data.Handover.To != "" && r.User.MayOn(access.Read, string(data.Pattern)) == nil {
+		data.Domain, err = d.Sites.Domain(r.Context(), r.User, string(data.Pattern))
 	}
 	return view{Template: "domain", Nav: "sites", Shape: fixedShape, Data: data}, err
 }
@@ -150,14 +150,14 @@ func (d *Dashboard) showOverlapPage(r *request) (view, error) {
 	data := overlapData{Pattern: usertext.Word(r.Value("d"))}
 	since, err := r.parseTimeField("since", timetext.Last)
 	if err == nil {
-		data.Overlap, err = d.Sites.Overlap(r.Context(), r.Person, data.Pattern, since)
+		data.Overlap, err = d.Sites.Overlap(r.Context(), r.User, data.Pattern, since)
 	}
 	return view{Template: "overlap", Nav: "sites", Data: data}, err
 }
 
 // UnseenDomainOf returns the domain of a scope if nobody has opened it since its take-over, or nil.
 func (r *request) UnseenDomainOf(s scope.Scope) *sites.Domain {
-	if d := r.d.Sites.Covering(r.Person, s); d != nil && d.Unseen != 0 {
+	if d := r.d.Sites.Covering(r.User, s); d != nil && d.Unseen != 0 {
 		return d
 	}
 	return nil
@@ -169,7 +169,7 @@ func (r *request) DomainOf(name any) *sites.Domain {
 	if err != nil {
 		return nil
 	}
-	d := r.d.Sites.Covering(r.Person, s)
+	d := r.d.Sites.Covering(r.User, s)
 	if d == nil || !d.Away() && d.Condition != sites.Unconfirmed && d.Condition != sites.Pausing && !d.Draining() {
 		return nil
 	}
@@ -228,24 +228,24 @@ func (d *Dashboard) forecastHandover(r *request, of *domainData) (sites.Forecast
 		return sites.Forecast{}, err
 	}
 	w.Site = r.chosenSite(of)
-	return d.Sites.ForecastHandover(r.Context(), r.Person, w)
+	return d.Sites.ForecastHandover(r.Context(), r.User, w)
 }
 
 func (d *Dashboard) forecastCancelHandover(r *request, of *domainData) (sites.Forecast, error) {
-	return d.Sites.ForecastCancelHandover(r.Context(), r.Person, string(of.Pattern))
+	return d.Sites.ForecastCancelHandover(r.Context(), r.User, string(of.Pattern))
 }
 
 func (d *Dashboard) forecastStandby(r *request, of *domainData) (sites.Forecast, error) {
 	if of.Standby != "" {
-		return d.Sites.ForecastDismissStandby(r.Context(), r.Person, string(of.Asked))
+		return d.Sites.ForecastDismissStandby(r.Context(), r.User, string(of.Asked))
 	}
-	return d.Sites.ForecastNameStandby(r.Context(), r.Person, sites.Wish{Pattern: string(of.Asked), Site: r.chosenSite(of)})
+	return d.Sites.ForecastNameStandby(r.Context(), r.User, sites.DomainRequest{Pattern: string(of.Asked), Site: r.chosenSite(of)})
 }
 
 func (d *Dashboard) forecastOpenDomain(r *request, of *domainData) (sites.Forecast, error) {
 	o := r.buildOpening(of.Asked)
 	o.Scopes = o.Scopes || !r.IsResent() // its box is ticked at first
-	return d.Sites.ForecastOpen(r.Context(), r.Person, o)
+	return d.Sites.ForecastOpen(r.Context(), r.User, o)
 }
 
 // showTakeOverForm has no preview: submitTakeOver responds with the dry run.
@@ -262,7 +262,7 @@ func (r *request) checkDomainAdmin() (domain.Pattern, error) {
 	if err != nil {
 		return "", input.ScopeError("domain", text, err)
 	}
-	return p, r.Person.MayOn(access.Admin, string(p))
+	return p, r.User.MayOn(access.Admin, string(p))
 }
 
 // checkDomainConfirmed is checkDomainAdmin for a form in which the user must type the pattern
@@ -275,18 +275,18 @@ func (r *request) checkDomainConfirmed() (domain.Pattern, error) {
 	return p, r.checkTypedName("name", string(p))
 }
 
-func (r *request) buildSiteRequest(p domain.Pattern) sites.Wish {
-	return sites.Wish{Pattern: string(p), Site: r.Value("site"), Reason: r.Value("reason"), Offline: r.Value("offline") != ""}
+func (r *request) buildSiteRequest(p domain.Pattern) sites.DomainRequest {
+	return sites.DomainRequest{Pattern: string(p), Site: r.Value("site"), Reason: r.Value("reason"), Offline: r.Value("offline") != ""}
 }
 
-func (r *request) parseHandoverRequest(p domain.Pattern) (sites.HandoverWish, error) {
+func (r *request) parseHandoverRequest(p domain.Pattern) (sites.HandoverRequest, error) {
 	text := r.Value("timeout")
 	timeout, err := timetext.Duration(cmp.Or(text, "0s"))
 	if err != nil {
-		return sites.HandoverWish{}, &input.Error{Field: "timeout", Value: input.Clip(text), Problem: timetext.Problem(err)}
+		return sites.HandoverRequest{}, &input.Error{Field: "timeout", Value: input.Clip(text), Problem: timetext.Problem(err)}
 	}
-	return sites.HandoverWish{
-		Wish:             r.buildSiteRequest(p),
+	return sites.HandoverRequest{
+		DomainRequest:    r.buildSiteRequest(p),
 		Timeout:          timeout,
 		IgnorePolicies:   r.Value("ignore-policies") != "",
 		DropReservations: r.Value("drop-reservations") != "",
@@ -333,7 +333,7 @@ func (d *Dashboard) submitHandover(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	stored, err := d.Sites.Handover(r.Context(), r.Person, w)
+	stored, err := d.Sites.Handover(r.Context(), r.User, w)
 	return d.showDomainResult(r, p, stored.Unchanged, err)
 }
 
@@ -353,7 +353,7 @@ func (d *Dashboard) submitCancelHandover(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	stored, err := d.Sites.CancelHandover(r.Context(), r.Person, string(p))
+	stored, err := d.Sites.CancelHandover(r.Context(), r.User, string(p))
 	return d.showDomainResult(r, p, stored.Unchanged, err)
 }
 
@@ -363,9 +363,9 @@ func (d *Dashboard) submitStandby(r *request) (view, error) {
 	switch w := r.buildSiteRequest(p); {
 	case err != nil:
 	case w.Site == noStandby:
-		stored, err = d.Sites.DismissStandby(r.Context(), r.Person, w.Pattern, w.Reason)
+		stored, err = d.Sites.DismissStandby(r.Context(), r.User, w.Pattern, w.Reason)
 	default:
-		stored, err = d.Sites.NameStandby(r.Context(), r.Person, w)
+		stored, err = d.Sites.NameStandby(r.Context(), r.User, w)
 	}
 	return d.showDomainResult(r, p, stored.Unchanged, err)
 }
@@ -379,7 +379,7 @@ func (d *Dashboard) submitOpenDomain(r *request) (view, error) {
 	case !o.Scopes && !o.Keys:
 		err = &input.Error{Field: "open", Problem: "must be the scopes, the idempotency keys or both"}
 	default:
-		stored, err = d.Sites.Open(r.Context(), r.Person, o)
+		stored, err = d.Sites.Open(r.Context(), r.User, o)
 	}
 	return d.showDomainResult(r, p, stored.Unchanged, err)
 }
@@ -424,7 +424,7 @@ func (d *Dashboard) submitTakeOver(r *request) (view, error) {
 		return view{}, err
 	}
 	t := takeOverData{
-		Own: d.Sites.Notice(r.Person).Site,
+		Own: d.Sites.Notice(r.User).Site,
 		TakeOver: sites.TakeOver{
 			Pattern:   string(p),
 			From:      r.Value("from"),
@@ -436,7 +436,7 @@ func (d *Dashboard) submitTakeOver(r *request) (view, error) {
 	if t.DownSince, err = r.parseTimeField("down_since", timetext.Last); err != nil {
 		return view{}, err
 	}
-	t.Taken, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver)
+	t.Taken, err = d.Sites.TakeOver(r.Context(), r.User, t.TakeOver)
 	switch {
 	case err != nil, len(t.Domains) == 0: // as when the form is sent again
 		return d.showDomainResult(r, p, t.Unchanged, err)
@@ -450,6 +450,6 @@ func (d *Dashboard) submitTakeOver(r *request) (view, error) {
 		return view{}, err
 	}
 	t.DryRun = false
-	stored, err := d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver)
+	stored, err := d.Sites.TakeOver(r.Context(), r.User, t.TakeOver)
 	return d.showDomainResult(r, t.Domains[0].Pattern, stored.Unchanged, err)
 }

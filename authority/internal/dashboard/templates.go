@@ -203,7 +203,7 @@ func formatShortHolder(h lease.Holder, node string) string {
 	return actorDisplayName(h.ID)
 }
 
-func actorDisplayName(actor string) string { return strings.TrimPrefix(actor, access.PersonPrefix) }
+func actorDisplayName(actor string) string { return strings.TrimPrefix(actor, access.OperatorPrefix) }
 
 // formatActor is actorDisplayName for the audit log, where a join token can act too.
 func formatActor(actor string) string {

@@ -127,7 +127,7 @@ type chartBar struct {
 }
 
 func (d *Dashboard) showTrendsPage(r *request) (view, error) {
-	report, err := d.Operator.ScopeTrends(r.Context(), r.Person, r.readScopePattern(), r.readTrendQuery())
+	report, err := d.Operator.ScopeTrends(r.Context(), r.User, r.readScopePattern(), r.readTrendQuery())
 	if err != nil {
 		return view{}, err
 	}
@@ -277,7 +277,7 @@ func (d *Dashboard) showDeviceTrendsPage(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	report, labels, err := d.Operator.DeviceTrends(r.Context(), r.Person, r.readTrendQuery())
+	report, labels, err := d.Operator.DeviceTrends(r.Context(), r.User, r.readTrendQuery())
 	if err != nil {
 		return view{}, err
 	}

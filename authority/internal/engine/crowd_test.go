@@ -76,12 +76,12 @@ func enqueueCrowd(b *testing.B, q *benchQueue, waiters int) {
 
 func newRequestForUnits(q *benchQueue, units int) waitqueue.Waiter {
 	return waitqueue.Waiter{
-		ID:      ulid.Make().String(),
-		Session: q.node.session,
-		Node:    q.node.name,
-		Purpose: lease.Work,
-		Mode:    lease.ModeQueue,
-		Holder:  lease.Holder{Kind: lease.HolderController, ID: q.node.name},
-		Asks:    []waitqueue.Ask{{Scope: q.scope, Units: units, Lease: ulid.Make().String()}},
+		ID:            ulid.Make().String(),
+		Session:       q.node.session,
+		Node:          q.node.name,
+		Purpose:       lease.Work,
+		Mode:          lease.ModeQueue,
+		Holder:        lease.Holder{Kind: lease.HolderController, ID: q.node.name},
+		ScopeRequests: []waitqueue.ScopeRequest{{Scope: q.scope, Units: units, Lease: ulid.Make().String()}},
 	}
 }

@@ -342,7 +342,7 @@ func TestRestore_OutlastsAFailoverBeforeItIsRecorded(t *testing.T) {
 
 	c.db.Restore(backup, memory.FileCopy)
 	only.hook = func(p memory.Point) error {
-		if p.Call == "Enlist" {
+		if p.Call == "RegisterReplica" {
 			return errors.New("connection reset")
 		}
 		return nil

@@ -84,18 +84,18 @@ func (y *queueFixture) requireNoGrantableWaiter() {
 		used[l.Scope] += l.Units()
 	}
 	for _, w := range waiting { // they come in order
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			if first[a.Scope] == "" {
 				first[a.Scope] = w.ID
 			}
 		}
 	}
 	for _, w := range waiting {
-		stays := slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
+		stays := slices.ContainsFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool {
 			return first[a.Scope] != w.ID || used[a.Scope]+a.Units > y.units[a.Scope]
 		})
 		if !stays {
-			require.Fail(y.t, "forgotten", "request %s waits for %v, and all of it is free: %v", w.ID, w.Asks, used)
+			require.Fail(y.t, "forgotten", "request %s waits for %v, and all of it is free: %v", w.ID, w.ScopeRequests, used)
 		}
 	}
 }

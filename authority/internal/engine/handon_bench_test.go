@@ -122,14 +122,14 @@ func (q *benchQueue) enqueueRequest(b *testing.B, i int) {
 			Nonce: q.node.nonce,
 			Wait:  time.Hour,
 			Waiter: waitqueue.Waiter{
-				ID:       ulid.Make().String(),
-				Session:  q.node.session,
-				Node:     q.node.name,
-				Purpose:  lease.Work,
-				Mode:     lease.ModeQueue,
-				Priority: priority,
-				Holder:   lease.Holder{Kind: lease.HolderController, ID: q.node.name},
-				Asks:     []waitqueue.Ask{{Scope: q.scope, Units: 1, Lease: ulid.Make().String()}},
+				ID:            ulid.Make().String(),
+				Session:       q.node.session,
+				Node:          q.node.name,
+				Purpose:       lease.Work,
+				Mode:          lease.ModeQueue,
+				Priority:      priority,
+				Holder:        lease.Holder{Kind: lease.HolderController, ID: q.node.name},
+				ScopeRequests: []waitqueue.ScopeRequest{{Scope: q.scope, Units: 1, Lease: ulid.Make().String()}},
 			},
 		}),
 	})
@@ -149,5 +149,5 @@ func (q *benchQueue) handOn(b *testing.B) {
 	if err != nil || r.Answer.Code != lease.Done {
 		b.Fatal(r.Answer.Code, r.Answer.Detail, err)
 	}
-	q.lease, q.epoch = q.granted.Load().Asks[0].Lease, q.epoch+1
+	q.lease, q.epoch = q.granted.Load().ScopeRequests[0].Lease, q.epoch+1
 }

@@ -40,7 +40,7 @@ type history struct {
 	lostAt time.Time
 	// dataLoss is what Engine.DataLoss returns.
 	dataLoss *lease.DataLoss
-	// reclaimsIn is a copy of store.Standing.ReclaimsIn.
+	// reclaimsIn is a copy of store.ReplicaStatus.ReclaimsIn.
 	reclaimsIn epoch.Generation
 	// markerFailed is true while the restore marker does not work.
 	markerFailed bool
@@ -111,7 +111,7 @@ func (e *Engine) History() History {
 	}
 	pause := h.watch.Pause(at)
 	out.StartedAt = pause.ReplicaStartedAt
-	out.MayLackLeases = pause.Whole && pause.Cut < h.longest
+	out.MayLackLeases = pause.Whole && pause.SinceDataLoss < h.longest
 	out.MayReclaim = out.MayLackLeases && h.reclaimsIn == h.generation
 	if out.Pause > 0 {
 		out.PauseCause = h.cause
@@ -181,7 +181,7 @@ func (e *Engine) earliestStoreTime(at boottime.Instant) time.Time {
 // store's clock.
 func (e *Engine) expiryPauseFor(l store.Loaded, asked boottime.Instant) (lease.Pause, error) {
 	at := asked
-	if !l.Remembered {
+	if !l.IsFromCache {
 		at = e.opts.Clock.Boot()
 		reading := storeclock.Reading{Store: l.Now, Asked: asked, Answered: at}
 		if err := e.observeStoreReading(l.Identity, l.Generation, reading); err != nil {
@@ -191,7 +191,7 @@ func (e *Engine) expiryPauseFor(l store.Loaded, asked boottime.Instant) (lease.P
 	h := &e.history
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !l.Remembered {
+	if !l.IsFromCache {
 		e.observeClockStepsLocked(l.ClockSteps, at)
 	} else if l.Identity != h.identity || l.Generation != h.generation {
 		return lease.Pause{}, errors.New("engine: the store remembers another history") // the store then reads the database

@@ -77,7 +77,7 @@ func TestLostIncarnationRowRaisesTheGeneration(t *testing.T) {
 	require.Equal(t, before, e.History().Generation)
 
 	// Somebody put back a file of before: another process's row is in it.
-	_, err := s.Store.Enlist(t.Context(), store.Incarnation{ID: ulid.Make().String(), Live: time.Minute})
+	_, err := s.Store.RegisterReplica(t.Context(), store.Incarnation{ID: ulid.Make().String(), Live: time.Minute})
 	require.NoError(t, err)
 	require.NoError(t, e.Renew(t.Context()))
 	require.Greater(t, e.History().Generation, before)

@@ -59,25 +59,25 @@ func (e *Engine) incarnation() store.Incarnation {
 
 // Recover handles a data loss that an operator declares. It replaces Start in a process that does
 // nothing else.
-func (e *Engine) Recover(ctx context.Context, reason string) (store.Standing, error) {
+func (e *Engine) Recover(ctx context.Context, reason string) (store.ReplicaStatus, error) {
 	return e.RecoverAbove(ctx, reason, 0)
 }
 
 // RecoverAbove is Recover for a store whose predecessor may have reached the generation highest.
-func (e *Engine) RecoverAbove(ctx context.Context, reason string, highest epoch.Generation) (store.Standing, error) {
+func (e *Engine) RecoverAbove(ctx context.Context, reason string, highest epoch.Generation) (store.ReplicaStatus, error) {
 	inc := e.incarnation()
 	inc.Witness = highest
 	inc.Recover = reason
 	inc.Joins = false
-	st, err := e.enlistWithStore(ctx, inc)
+	st, err := e.registerWithStore(ctx, inc)
 	if err != nil {
-		return store.Standing{}, fmt.Errorf("recover: %w", err)
+		return store.ReplicaStatus{}, fmt.Errorf("recover: %w", err)
 	}
 	return st, nil
 }
 
-// enlistWithStore registers with the store, which applies a data loss in the same transaction.
-func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
+// registerWithStore registers the replica. The store applies a data loss in the same transaction.
+func (e *Engine) registerWithStore(ctx context.Context, inc store.Incarnation) (store.ReplicaStatus, error) {
 	var reason string
 	var leases, scopes int
 	known := e.History().Identity
@@ -97,8 +97,8 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 		scopes += len(changes.Scopes)
 		return changes, err
 	}
-	st, err := e.store.Enlist(ctx, inc)
-	if err == nil && st.Cut {
+	st, err := e.store.RegisterReplica(ctx, inc)
+	if err == nil && st.MayHaveLostData {
 		if reason == "" && st.DataLoss != nil { // every scope was idle
 			reason = st.DataLoss.Cause
 		}
@@ -113,7 +113,7 @@ func (e *Engine) registerReplica(ctx context.Context, inc store.Incarnation, cau
 	if e.members != nil {
 		inc.Used = max(inc.Used, e.highestGeneration()) // the store may have changed again since the roster was read
 	}
-	st, err := e.enlistWithStore(ctx, inc)
+	st, err := e.registerWithStore(ctx, inc)
 	if err != nil {
 		return fmt.Errorf("enlist with the store: %w", err)
 	}
@@ -122,13 +122,13 @@ func (e *Engine) registerReplica(ctx context.Context, inc store.Incarnation, cau
 		e.opts.Log.Warn("an older copy of the database may have been restored: nothing is granted until every lease of before has ended",
 			zap.String("why", st.Doubt), zap.Duration("longest", st.Longest))
 	}
-	if st.Switchover && !st.Cut {
+	if st.Switchover && !st.MayHaveLostData {
 		cause = storeclock.NoCause // nothing was granted since it was announced
 	}
 	if cause == storeclock.DataLoss {
 		e.metrics.dataLosses.Inc()
 	}
-	if st.Cut && st.ReclaimsIn != st.Generation { // every lease ends, so another data loss kills no job
+	if st.MayHaveLostData && st.ReclaimsIn != st.Generation { // every lease ends, so another data loss kills no job
 		e.members.recordDataLoss(asked)
 	}
 	checkedIn := e.members.takeCheckedInRestrictions()
@@ -143,18 +143,18 @@ func (e *Engine) registerReplica(ctx context.Context, inc store.Incarnation, cau
 }
 
 // logRestoreMarkerFailure logs once each time that the restore marker begins to fail.
-func (e *Engine) logRestoreMarkerFailure(st store.Standing) {
+func (e *Engine) logRestoreMarkerFailure(st store.ReplicaStatus) {
 	e.history.mu.Lock()
 	defer e.history.mu.Unlock()
-	if st.Memory != nil && !e.history.markerFailed {
+	if st.MarkerErr != nil && !e.history.markerFailed {
 		e.opts.Log.Warn("cannot use the restore marker file: after a restart of all replicas, a restore of the database can go unnoticed",
-			zap.Error(st.Memory))
+			zap.Error(st.MarkerErr))
 	}
-	e.history.markerFailed = st.Memory != nil
+	e.history.markerFailed = st.MarkerErr != nil
 }
 
 // applyReplicaStatus applies the result of a registration. After a data loss all expiry pauses.
-func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, cause storeclock.Cause) {
+func (e *Engine) applyReplicaStatus(st store.ReplicaStatus, asked boottime.Instant, cause storeclock.Cause) {
 	h := &e.history
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -164,7 +164,7 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 	h.generation = max(h.generation, st.Generation)
 	h.confirmed = st.Generation
 	h.renewed = asked
-	h.lostAt = st.CutAt
+	h.lostAt = st.DataLossAt
 	h.reclaimsIn = st.ReclaimsIn
 	h.dataLoss = st.DataLoss
 	seen := e.observeClockLocked(storeclock.Reading{Store: st.Now, Asked: asked, Answered: at})
@@ -175,8 +175,8 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 	h.watch = h.watch.Committed(at)
 	h.watch = h.watch.WithSessionTTL(h.longest - e.opts.LockDelay) // the watch adds the lock delay again
 	// A data loss that another process saw counts too, as long as a session that the store has lost may still act.
-	// Data 0.1: it has stored only CutAt.
-	if cause == storeclock.DataLoss || st.Pausing || st.Now.Sub(st.CutAt) < st.Longest {
+	// Data 0.1: it has stored only DataLossAt.
+	if cause == storeclock.DataLoss || st.Pausing || st.Now.Sub(st.DataLossAt) < st.Longest {
 		h.watch = h.watch.PauseForDataLoss(at)
 		seen = storeclock.DataLoss
 	} else if otherTimeline { // heartbeats may be lost
@@ -187,7 +187,7 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 		h.pausing = st.Generation
 	}
 	e.recordPauseLocked(seen)
-	e.opts.Log.Info("enlisted", zap.Uint32("generation", uint32(h.generation)), zap.Bool("raised", st.Raised), zap.Bool("cut", st.Cut),
+	e.opts.Log.Info("enlisted", zap.Uint32("generation", uint32(h.generation)), zap.Bool("raised", st.Raised), zap.Bool("cut", st.MayHaveLostData),
 		zap.String("system", st.Identity.System), zap.String("timeline", st.Identity.Timeline))
 }
 
@@ -277,7 +277,7 @@ func (e *Engine) storePauseEnd(ctx context.Context) error {
 	h := &e.history
 	h.mu.Lock()
 	g := h.pausing
-	waited := h.watch.Pause(e.opts.Clock.Boot()).Cut >= h.longest
+	waited := h.watch.Pause(e.opts.Clock.Boot()).SinceDataLoss >= h.longest
 	h.mu.Unlock()
 	if g == 0 || !waited {
 		return nil

@@ -38,15 +38,15 @@ type mergeQueue struct {
 
 // beginMergeIfLost queues all facts if a registration shows a data loss that this replica has not merged for,
 // however long ago that was. Call it before the replica accepts transactions of the new generation.
-func (k *Restrictions) beginMergeIfLost(st store.Standing, cause storeclock.Cause, adopted []restriction.Fact) {
+func (k *Restrictions) beginMergeIfLost(st store.ReplicaStatus, cause storeclock.Cause, adopted []restriction.Fact) {
 	if !k.isKeeping {
 		return
 	}
-	loss := st.CutAt.Truncate(time.Microsecond)
+	loss := st.DataLossAt.Truncate(time.Microsecond)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	q := &k.merge
-	isRecent := st.Cut || st.Pausing || cause == storeclock.DataLoss // the clock of the store may hide it
+	isRecent := st.MayHaveLostData || st.Pausing || cause == storeclock.DataLoss // the clock of the store may hide it
 	if isRecent || !loss.Equal(q.mergedLoss) {
 		q.round++
 		q.loss = loss
@@ -195,7 +195,7 @@ func (k *Restrictions) readStored(ctx context.Context, f restriction.Fact) (s re
 	case restriction.OfNode:
 		s.Nodes, err = k.store.Named(ctx, f.Node.Name)
 	case restriction.OfClosure:
-		found, err := k.store.Promises(ctx, store.PromiseFilter{ID: f.Closure.ID, Ended: true})
+		found, err := k.store.ListReservations(ctx, store.ReservationFilter{ID: f.Closure.ID, Ended: true})
 		if err != nil || len(found) == 0 {
 			return s, err
 		}

@@ -141,7 +141,7 @@ func (m *setWorkload) releaseGrants(w waitqueue.Waiter) {
 	}
 	var all sync.WaitGroup
 	for _, l := range set.Leases {
-		if slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return a.Lease == l.ID }) {
+		if slices.ContainsFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool { return a.Lease == l.ID }) {
 			m.taken.Add(1)
 			all.Go(func() { m.releaseLease(l) })
 		}
@@ -201,8 +201,8 @@ func (m *setWorkload) requireAllReleased() {
 		granted[l.ID] = l
 	}
 	for _, w := range m.requests {
-		first, had := granted[w.Asks[0].Lease]
-		for _, a := range w.Asks {
+		first, had := granted[w.ScopeRequests[0].Lease]
+		for _, a := range w.ScopeRequests {
 			l, ok := granted[a.Lease]
 			require.Equal(m.t, had, ok, "request %s had a part (I8)", w.ID)
 			require.Equal(m.t, first.AcquiredAt, l.AcquiredAt)

@@ -24,11 +24,11 @@ func TestWhatIsReplacedIsLockedWhole(t *testing.T) {
 			group, other := y.scopes[0], y.scopes[1]
 			request := func(mode lease.Mode, scopes ...scope.Scope) (waitqueue.Waiter, lease.Answer) {
 				r := y.newRandomRequest(time.Minute)
-				r.Waiter.Asks = nil
+				r.Waiter.ScopeRequests = nil
 				r.Waiter.Mode = mode
 				r.Waiter.Supersedable = true
 				for _, s := range scopes {
-					r.Waiter.Asks = append(r.Waiter.Asks, waitqueue.Ask{Scope: s, Units: 1, Lease: newCommandID("").ID})
+					r.Waiter.ScopeRequests = append(r.Waiter.ScopeRequests, waitqueue.ScopeRequest{Scope: s, Units: 1, Lease: newCommandID("").ID})
 				}
 				return r.Waiter, y.runAction(decide.Submit(r))
 			}

@@ -13,7 +13,7 @@ import (
 )
 
 // ToWaiting converts a waiter and its queue position.
-func ToWaiting(p coordinator.Place, now time.Time) *pb.Waiting {
+func ToWaiting(p coordinator.QueuedRequest, now time.Time) *pb.Waiting {
 	w := p.Waiter
 	out := &pb.Waiting{
 		Request:       w.ID,

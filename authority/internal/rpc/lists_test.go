@@ -31,8 +31,8 @@ import (
 
 // serviceForReader returns the service with the context of a user who reads these patterns.
 func (b *bench) serviceForReader(patterns ...string) (*operatorapi.ConcurrencyService, context.Context) {
-	p := access.Person{Name: "dev-1", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: patterns}}}
-	return &operatorapi.ConcurrencyService{Coordinator: b.forOperators}, access.WithPerson(b.t.Context(), p)
+	p := access.Operator{Name: "dev-1", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: patterns}}}
+	return &operatorapi.ConcurrencyService{Coordinator: b.forOperators}, access.WithOperator(b.t.Context(), p)
 }
 
 // queueForBoth queues one request for two scopes.

@@ -99,7 +99,7 @@ func TestARefusalShowsWhoWaitedForWhomAtThatMoment(t *testing.T) {
 	s, err := scope.Parse(prod)
 	require.NoError(t, err)
 	for tenant, want := range map[string]int{"acme": 2, "umbrella": 0} {
-		p := access.Person{Name: "p", Roles: []access.Role{access.Read}, Tenants: []string{tenant}}
+		p := access.Operator{Name: "p", Roles: []access.Role{access.Read}, Tenants: []string{tenant}}
 		counts, err := b.forOperators.CountTurnedAway(t.Context(), p, map[scope.Scope]time.Time{s: b.clock.Now()})
 		require.NoError(t, err)
 		require.Equal(t, want, counts[s])

@@ -18,7 +18,7 @@ func TestADecisionAtASiteThatHasNotLookedYetIsToBeRepeated(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	server := &operatorapi.SiteService{Service: sites.New(b.core, sites.Config{Name: "east", Live: time.Minute})}
-	ctx := access.WithPerson(t.Context(), access.Person{Name: "admin", Roles: []access.Role{access.Admin}, Tenants: []string{"*"}})
+	ctx := access.WithOperator(t.Context(), access.Operator{Name: "admin", Roles: []access.Role{access.Admin}, Tenants: []string{"*"}})
 	_, err := server.RemoveSite(ctx, &pb.RemoveSiteRequest{Name: "west"})
 	st := status.Convert(err)
 	require.Equal(t, codes.Unavailable, st.Code(), "%v", err)

@@ -20,16 +20,16 @@ import (
 // InTheWay is the reason of a handover that has obstacles.
 const InTheWay domain.Reason = "in-the-way"
 
-// Wish is an operator's request about a domain and another site. A retry changes nothing.
-type Wish struct {
+// DomainRequest is an operator's request about a domain and another site. A retry changes nothing.
+type DomainRequest struct {
 	Pattern, Site, Reason string
 	// Offline: the other site is not asked first, because messages travel as files.
 	Offline bool
 }
 
-// HandoverWish is the request for a handover.
-type HandoverWish struct {
-	Wish
+// HandoverRequest asks to move a domain to another site.
+type HandoverRequest struct {
+	DomainRequest
 	IgnorePolicies   bool // the other site may have other policies for the domain
 	DropReservations bool
 	Timeout          time.Duration // after which it cancels itself; 0: none
@@ -42,7 +42,7 @@ func parsePattern(text string) (domain.Pattern, error) {
 }
 
 // parseAdminPattern parses a pattern, and checks that the operator has the role Admin on all of it.
-func parseAdminPattern(p access.Person, text string) (domain.Pattern, error) {
+func parseAdminPattern(p access.Operator, text string) (domain.Pattern, error) {
 	if err := p.May(access.Admin); err != nil {
 		return "", err
 	}
@@ -60,7 +60,7 @@ func checkReason(field string, text *string) error {
 
 // checkDomainRequest validates a request, and reads the clock of the other site. A generation cannot fall, so
 // the rules reject one that would lie far ahead of either clock (S13).
-func (s *Service) checkDomainRequest(ctx context.Context, p access.Person, w Wish) (domain.Wanted, error) {
+func (s *Service) checkDomainRequest(ctx context.Context, p access.Operator, w DomainRequest) (domain.Wanted, error) {
 	pattern, err := parseAdminPattern(p, w.Pattern)
 	err = cmp.Or(err, checkSiteName("site", w.Site), checkReason("reason", &w.Reason))
 	if err != nil {
@@ -95,8 +95,8 @@ func (s *Service) fetchPeerClock(ctx context.Context, peer domain.Peer) (time.Ti
 }
 
 // Handover begins to move a domain, and returns its state. The replicas continue by themselves.
-func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish) (Domain, error) {
-	want, err := s.checkDomainRequest(ctx, p, w.Wish)
+func (s *Service) Handover(ctx context.Context, p access.Operator, w HandoverRequest) (Domain, error) {
+	want, err := s.checkDomainRequest(ctx, p, w.DomainRequest)
 	if err != nil {
 		return Domain{}, err
 	}
@@ -175,7 +175,7 @@ func (s *Service) isUpButNotJoined(ctx context.Context, state domain.State, site
 }
 
 // CancelHandover lets the owner grant again, unless the domain has moved already.
-func (s *Service) CancelHandover(ctx context.Context, p access.Person, text string) (Domain, error) {
+func (s *Service) CancelHandover(ctx context.Context, p access.Operator, text string) (Domain, error) {
 	pattern, err := parseAdminPattern(p, text)
 	if err != nil {
 		return Domain{}, err
@@ -187,7 +187,7 @@ func (s *Service) CancelHandover(ctx context.Context, p access.Person, text stri
 
 // NameStandby gives a domain a standby, and makes the domain if it is none yet. Unless the request is
 // offline, it tells that site before it returns: only a standby that knows can take the domain over.
-func (s *Service) NameStandby(ctx context.Context, p access.Person, w Wish) (Domain, error) {
+func (s *Service) NameStandby(ctx context.Context, p access.Operator, w DomainRequest) (Domain, error) {
 	want, err := s.checkDomainRequest(ctx, p, w)
 	if err != nil {
 		return Domain{}, err
@@ -210,7 +210,7 @@ func (s *Service) NameStandby(ctx context.Context, p access.Person, w Wish) (Dom
 
 // DismissStandby begins to remove the standby of a domain. That site stays the standby until it has
 // answered.
-func (s *Service) DismissStandby(ctx context.Context, p access.Person, text, reason string) (Domain, error) {
+func (s *Service) DismissStandby(ctx context.Context, p access.Operator, text, reason string) (Domain, error) {
 	pattern, err := parseAdminPattern(p, text)
 	err = cmp.Or(err, checkReason("reason", &reason))
 	if err != nil {
@@ -223,7 +223,7 @@ func (s *Service) DismissStandby(ctx context.Context, p access.Person, text, rea
 
 // changeAndDescribeDomain runs a rule for an operator, and returns the domain that covers the
 // pattern afterwards.
-func (s *Service) changeAndDescribeDomain(ctx context.Context, p access.Person, pattern domain.Pattern, words repeatedDecision, r rule) (Domain, error) {
+func (s *Service) changeAndDescribeDomain(ctx context.Context, p access.Operator, pattern domain.Pattern, words repeatedDecision, r rule) (Domain, error) {
 	_, unchanged, err := s.decideAsOperator(ctx, pattern, words, r)
 	if err != nil {
 		return Domain{}, err
@@ -245,7 +245,7 @@ type patternRule func(domain.State, domain.Facts, domain.Pattern) (domain.Change
 
 // forecastRule runs a rule without storing its result, and describes the domain that covers the pattern
 // afterwards. If inner is set, it also describes the domains inside the pattern.
-func (s *Service) forecastRule(ctx context.Context, p access.Person, text string, inner bool, decide patternRule) (out Forecast, _ error) {
+func (s *Service) forecastRule(ctx context.Context, p access.Operator, text string, inner bool, decide patternRule) (out Forecast, _ error) {
 	pattern, err := parseAdminPattern(p, text)
 	if err != nil {
 		return out, err
@@ -280,7 +280,7 @@ const handoverSteps = 3
 
 // ForecastHandover is the dry run of Handover, up to the time when no lease is left. It stops before
 // that if another standby has to be dismissed first, because that needs its response.
-func (s *Service) ForecastHandover(ctx context.Context, p access.Person, w HandoverWish) (Forecast, error) {
+func (s *Service) ForecastHandover(ctx context.Context, p access.Operator, w HandoverRequest) (Forecast, error) {
 	decide := func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		want := domain.Wanted{Pattern: pattern, Site: w.Site, By: p.Principal(), IgnorePolicies: true}
 		ch, err := state.BeginHandover(f, want)
@@ -297,7 +297,7 @@ func (s *Service) ForecastHandover(ctx context.Context, p access.Person, w Hando
 }
 
 // ForecastCancelHandover is the dry run of CancelHandover.
-func (s *Service) ForecastCancelHandover(ctx context.Context, p access.Person, text string) (Forecast, error) {
+func (s *Service) ForecastCancelHandover(ctx context.Context, p access.Operator, text string) (Forecast, error) {
 	decide := func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.CancelHandover(f, pattern, p.Principal())
 	}
@@ -305,7 +305,7 @@ func (s *Service) ForecastCancelHandover(ctx context.Context, p access.Person, t
 }
 
 // ForecastNameStandby is the dry run of NameStandby.
-func (s *Service) ForecastNameStandby(ctx context.Context, p access.Person, w Wish) (Forecast, error) {
+func (s *Service) ForecastNameStandby(ctx context.Context, p access.Operator, w DomainRequest) (Forecast, error) {
 	decide := func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.NameStandby(f, domain.Wanted{Pattern: pattern, Site: w.Site, By: p.Principal()})
 	}
@@ -313,7 +313,7 @@ func (s *Service) ForecastNameStandby(ctx context.Context, p access.Person, w Wi
 }
 
 // ForecastDismissStandby is the dry run of DismissStandby.
-func (s *Service) ForecastDismissStandby(ctx context.Context, p access.Person, text string) (Forecast, error) {
+func (s *Service) ForecastDismissStandby(ctx context.Context, p access.Operator, text string) (Forecast, error) {
 	decide := func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.Dismiss(f, pattern, p.Principal(), "")
 	}
@@ -321,7 +321,7 @@ func (s *Service) ForecastDismissStandby(ctx context.Context, p access.Person, t
 }
 
 // ForecastOpen is the dry run of Open.
-func (s *Service) ForecastOpen(ctx context.Context, p access.Person, o Opening) (Forecast, error) {
+func (s *Service) ForecastOpen(ctx context.Context, p access.Operator, o Opening) (Forecast, error) {
 	decide := func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.Open(f, domain.Opening{Pattern: pattern, Scopes: o.Scopes, Keys: o.Keys, By: p.Principal()})
 	}

@@ -16,7 +16,7 @@ func TestTheListAroundAPatternHasItsDomainAndThoseInsideIt(t *testing.T) {
 	t.Parallel()
 	east, _ := inMemoryLink{}.startJoinedSites(t)
 	for _, pattern := range []string{"acme/environment:*", "acme/environment:eu-*", "acme/environment:eu-1"} {
-		_, err := east.service.NameStandby(t.Context(), replicatest.Admin(), sites.Wish{Pattern: pattern, Site: "west", Reason: "tried"})
+		_, err := east.service.NameStandby(t.Context(), replicatest.Admin(), sites.DomainRequest{Pattern: pattern, Site: "west", Reason: "tried"})
 		require.NoError(t, err)
 	}
 	for text, want := range map[string][]domain.Pattern{
@@ -45,7 +45,7 @@ func TestI10_WhyASiteWaitsNamesNoDomainOfAnotherTenant(t *testing.T) {
 	all, err := east.service.Overview(t.Context(), replicatest.Admin())
 	require.NoError(t, err)
 	require.Contains(t, all.Waits, "acme/*")
-	some, err := east.service.Overview(t.Context(), access.Person{Name: "globex", Roles: []access.Role{access.Admin}, Tenants: []string{"globex"}})
+	some, err := east.service.Overview(t.Context(), access.Operator{Name: "globex", Roles: []access.Role{access.Admin}, Tenants: []string{"globex"}})
 	require.NoError(t, err)
 	require.NotEmpty(t, some.Waits)
 	require.NotContains(t, some.Waits, "acme")

@@ -76,7 +76,7 @@ func (d Domain) Away() bool {
 
 // Overview lists the sites, and the domains in which the user may read any scope. Other tenants' domains
 // stay hidden (I10).
-func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, error) {
+func (s *Service) Overview(ctx context.Context, p access.Operator) (Overview, error) {
 	if err := p.May(access.Read); err != nil {
 		return Overview{}, err
 	}
@@ -133,7 +133,7 @@ func (s *Service) describeSite(r domaincache.Records, peer domain.Peer, admin bo
 }
 
 // Domain returns the domain that covers a scope or pattern.
-func (s *Service) Domain(ctx context.Context, p access.Person, text string) (Domain, error) {
+func (s *Service) Domain(ctx context.Context, p access.Operator, text string) (Domain, error) {
 	pattern, err := parsePattern(text)
 	if err != nil {
 		return Domain{}, err
@@ -144,7 +144,7 @@ func (s *Service) Domain(ctx context.Context, p access.Person, text string) (Dom
 	return s.loadCoveringDomain(ctx, p, pattern)
 }
 
-func (s *Service) loadCoveringDomain(ctx context.Context, p access.Person, pattern domain.Pattern) (Domain, error) {
+func (s *Service) loadCoveringDomain(ctx context.Context, p access.Operator, pattern domain.Pattern) (Domain, error) {
 	r, err := s.cache.Read(ctx)
 	if err != nil {
 		return Domain{}, err
@@ -205,7 +205,7 @@ func remoteDomainCondition(r domain.Row) (Condition, string) {
 	case r.Offered:
 		return Arriving, "handed to this site, which asks " + r.Site + " for it"
 	case r.Last.Action == domain.TakenOver:
-		by := strings.TrimPrefix(r.Last.By, access.PersonPrefix)
+		by := strings.TrimPrefix(r.Last.By, access.OperatorPrefix)
 		return Elsewhere, fmt.Sprintf("taken over %s by %s", timetext.Format(r.Last.At.UTC()), by)
 	}
 	return Elsewhere, "ok"
@@ -239,7 +239,7 @@ func ownDomainCondition(records domaincache.Records, r domain.Row) (Condition, s
 
 // Around is Overview with only the domain that covers a scope or pattern, and those inside it. An
 // empty text selects all.
-func (s *Service) Around(ctx context.Context, p access.Person, text string) (Overview, error) {
+func (s *Service) Around(ctx context.Context, p access.Operator, text string) (Overview, error) {
 	all, err := s.Overview(ctx, p)
 	text = strings.TrimSpace(text)
 	selectsAll := text == "" || text == string(domain.Rest)
@@ -273,7 +273,7 @@ type Notice struct {
 }
 
 // Notice uses what the replica has read last, without I/O. It is empty for a user who may not read.
-func (s *Service) Notice(p access.Person) Notice {
+func (s *Service) Notice(p access.Operator) Notice {
 	if p.May(access.Read) != nil {
 		return Notice{}
 	}
@@ -292,7 +292,7 @@ func (s *Service) Notice(p access.Person) Notice {
 
 // Covering returns the domain of a scope as the replica has read it last, without I/O. It is nil
 // without other sites, and for a user who may not read the scope.
-func (s *Service) Covering(p access.Person, sc scope.Scope) *Domain {
+func (s *Service) Covering(p access.Operator, sc scope.Scope) *Domain {
 	r := s.cache.Last()
 	if !r.State.InUse() || !p.Reads(sc) {
 		return nil
@@ -301,13 +301,13 @@ func (s *Service) Covering(p access.Person, sc scope.Scope) *Domain {
 }
 
 // maySeeDomain reports whether a user with read access may see a domain. Other tenants' domains stay hidden (I10).
-func maySeeDomain(p access.Person, d domain.Pattern) bool {
+func maySeeDomain(p access.Operator, d domain.Pattern) bool {
 	return d == domain.Rest || p.MayOnPart(access.Read, string(d))
 }
 
 // notServingReason says why this replica serves no node, or nothing. The exact reason names a domain, which
 // can belong to another tenant.
-func (s *Service) notServingReason(p access.Person) string {
+func (s *Service) notServingReason(p access.Operator) string {
 	err := s.replica.Engine.CheckRenewalsAllowed()
 	switch {
 	case err == nil:

@@ -47,7 +47,7 @@ type Met struct {
 }
 
 // AddSite stores another site, or its new address or key. Without a code it stores nothing.
-func (s *Service) AddSite(ctx context.Context, p access.Person, in Introduction) (Met, error) {
+func (s *Service) AddSite(ctx context.Context, p access.Operator, in Introduction) (Met, error) {
 	m, met, err := s.fetchAndVerifyCard(ctx, p, in)
 	if err != nil || in.Code == "" {
 		return met, err
@@ -95,7 +95,7 @@ func (s *Service) checkNoNamesake(ctx context.Context, state domain.State, m dom
 
 // JoinSite makes this authority one of the sites of another, which has added it. It is refused while
 // this one has anything that a handover would wait for or carry, outside the domains that it was given.
-func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction) (Met, error) {
+func (s *Service) JoinSite(ctx context.Context, p access.Operator, in Introduction) (Met, error) {
 	m, met, err := s.fetchAndVerifyCard(ctx, p, in)
 	if err != nil || in.Code == "" {
 		return met, err
@@ -106,7 +106,7 @@ func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction
 	}
 	f := s.buildFacts(r)
 	peer := domain.Peer{Name: in.Name, Address: m.Address, Credentials: m.Card.Credentials}
-	greeting := Letter{ID: f.Nonce, Message: domain.Greeting(f, m), Credentials: s.cfg.Credentials}
+	greeting := Message{ID: f.Nonce, Message: domain.Greeting(f, m), Credentials: s.cfg.Credentials}
 	a, err := s.cfg.Link.Ask(ctx, peer, greeting)
 	if err == nil && a.ID != f.Nonce {
 		err = errOtherQuestion
@@ -132,7 +132,7 @@ func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction
 }
 
 // fetchAndVerifyCard fetches the card of a site, and compares it with what the operator has entered.
-func (s *Service) fetchAndVerifyCard(ctx context.Context, p access.Person, in Introduction) (domain.Meeting, Met, error) {
+func (s *Service) fetchAndVerifyCard(ctx context.Context, p access.Operator, in Introduction) (domain.Meeting, Met, error) {
 	m := domain.Meeting{Own: s.cfg.Name, By: p.Principal()}
 	err := p.MayOn(access.Admin, access.AllTenants)
 	if err == nil {
@@ -237,7 +237,7 @@ func isHTTPSOrigin(u *url.URL) bool {
 func stripUserinfo(address string) string { return address[strings.LastIndex(address, "@")+1:] }
 
 // RemoveSite forgets a site that has no part in any domain.
-func (s *Service) RemoveSite(ctx context.Context, p access.Person, name string) error {
+func (s *Service) RemoveSite(ctx context.Context, p access.Operator, name string) error {
 	if err := p.MayOn(access.Admin, access.AllTenants); err != nil {
 		return err
 	}

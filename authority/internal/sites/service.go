@@ -130,7 +130,7 @@ func (s *Service) buildFacts(r domaincache.Records) domain.Facts {
 		Now:        r.Now.UTC(),
 		Nonce:      s.replica.NewID(),
 		Generation: r.Generation,
-		CutAt:      r.CutAt,
+		DataLossAt: r.DataLossAt,
 		Pausing:    r.Pausing,
 		Silence:    max(r.Longest, s.replica.MaxTTL+s.replica.Policies.LongestDelay()),
 	}
@@ -176,7 +176,7 @@ func (s *Service) applyRule(ctx context.Context, r domaincache.Records, decide r
 }
 
 func (s *Service) saveChange(ctx context.Context, r domaincache.Records, f domain.Facts, ch domain.Change) error {
-	c := store.SiteChange{Read: r.Standing, Version: f.Nonce, State: ch.State}
+	c := store.SiteChange{Read: r.ReplicaStatus, Version: f.Nonce, State: ch.State}
 	for _, e := range ch.Events {
 		c.Audit = append(c.Audit, eventToAuditLine(f.Now, e))
 	}
@@ -352,7 +352,7 @@ func (s *Service) recordSiteReturn(ctx context.Context, down bool) error {
 // describeUnhandledDataLoss says what shows a data loss that the engine has not handled, or nothing.
 func describeUnhandledDataLoss(r domaincache.Records) string {
 	// A snapshot can have a pause of its own, which is over for the holders that were granted after it.
-	lacksNewPause := !r.Pausing || r.CutAt.Equal(r.State.CutAt)
+	lacksNewPause := !r.Pausing || r.DataLossAt.Equal(r.State.DataLossAt)
 	switch {
 	case r.State.Missing != 0 && lacksNewPause:
 		return "another site knows of a change that the database lacks: this site was restored from a snapshot"

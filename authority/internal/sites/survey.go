@@ -70,7 +70,7 @@ func (s *Service) requestReport(ctx context.Context, state domain.State, f domai
 	}
 	m.Domains = nil
 	peer, _ := state.Peer(site)
-	a, err := s.cfg.Link.Ask(ctx, peer, Letter{ID: f.Nonce, Message: m, Credentials: s.cfg.Credentials, Survey: &what})
+	a, err := s.cfg.Link.Ask(ctx, peer, Message{ID: f.Nonce, Message: m, Credentials: s.cfg.Credentials, Survey: &what})
 	answersQuestion := a.ID == f.Nonce && a.From == site && a.Report != nil
 	if err == nil && !answersQuestion {
 		err = errOtherQuestion
@@ -109,7 +109,7 @@ type Warning struct {
 // Warnings compares this site with the other one of each domain that has a standby, and of which the
 // user may read all scopes, so that no tenant learns of another (I10). It asks all sites at once, and waits at
 // most two seconds for them.
-func (s *Service) Warnings(ctx context.Context, p access.Person) ([]Warning, error) {
+func (s *Service) Warnings(ctx context.Context, p access.Operator) ([]Warning, error) {
 	if err := p.May(access.Read); err != nil {
 		return nil, err
 	}

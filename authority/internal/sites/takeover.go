@@ -41,7 +41,7 @@ type Taken struct {
 
 // TakeOver makes this site the owner of domains whose other site is down. Two sites must never grant the same
 // scope, so it is refused while that site responds, and for Config.DownFor after its last response (S8).
-func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Taken, error) {
+func (s *Service) TakeOver(ctx context.Context, p access.Operator, t TakeOver) (Taken, error) {
 	pattern, err := parseAdminPattern(p, t.Pattern)
 	err = cmp.Or(err, checkReason("reason", &t.Reason))
 	if err != nil {
@@ -173,7 +173,7 @@ type Opened struct {
 }
 
 // Open opens all at once what a takeover has closed because the other site may have left it unfinished (S10).
-func (s *Service) Open(ctx context.Context, p access.Person, o Opening) (Opened, error) {
+func (s *Service) Open(ctx context.Context, p access.Operator, o Opening) (Opened, error) {
 	pattern, err := parseAdminPattern(p, o.Pattern)
 	err = cmp.Or(err, checkReason("seen", &o.Seen))
 	if err != nil {
@@ -211,7 +211,7 @@ type OverlapLease struct {
 
 // Overlap lists the leases in a pattern that had not ended at a time. Without since it covers only
 // domains that another site has taken over, from the time since which this site was said to be down.
-func (s *Service) Overlap(ctx context.Context, p access.Person, text string, since time.Time) (Overlap, error) {
+func (s *Service) Overlap(ctx context.Context, p access.Operator, text string, since time.Time) (Overlap, error) {
 	if err := p.May(access.Read); err != nil {
 		return Overlap{}, err
 	}

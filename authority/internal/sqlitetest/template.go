@@ -33,7 +33,7 @@ func copyTemplate(cfg sqlite.Config) error {
 	if err != nil {
 		return err
 	}
-	for _, file := range []string{cfg.Path, cfg.MemoryPath} {
+	for _, file := range []string{cfg.Path, cfg.MarkerPath} {
 		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ func buildTemplate() ([]byte, error) {
 	path := filepath.Join(dir, "store", "authority.db")
 	s, err := sqlite.Open(context.Background(), sqlite.Config{
 		Path:       path,
-		MemoryPath: filepath.Join(dir, "marker", "marker.json"),
+		MarkerPath: filepath.Join(dir, "marker", "marker.json"),
 		Clock:      clock.System(),
 		MaxTTL:     time.Hour,
 	})

@@ -16,17 +16,17 @@ type noteRow struct{ incarnation, note string }
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	return runRead(ctx, s, "Survey", func(db *Database) store.Survey {
 		v := store.Survey{
-			Now:        db.now(),
-			Generation: db.authority.generation,
-			Leases:     db.leases.cloneRows(firstN(db.held.rows, limit)),
-			Unsettled:  db.leases.cloneRows(firstN(db.unsettled.rows, limit)),
-			Waiters:    db.waiters.cloneRows(firstN(db.waiting.rows, limit)),
-			Promises:   db.reservations.cloneRows(firstN(db.aliveReservations.rows, limit)),
-			Sessions:   db.sessions.cloneRows(firstN(db.sessions.scan(isOpen), limit)),
-			Scopes:     db.scopes.cloneRows(firstN(db.closedScopes.rows, limit)),
+			Now:          db.now(),
+			Generation:   db.authority.generation,
+			Leases:       db.leases.cloneRows(firstN(db.held.rows, limit)),
+			Unsettled:    db.leases.cloneRows(firstN(db.unsettled.rows, limit)),
+			Waiters:      db.waiters.cloneRows(firstN(db.waiting.rows, limit)),
+			Reservations: db.reservations.cloneRows(firstN(db.aliveReservations.rows, limit)),
+			Sessions:     db.sessions.cloneRows(firstN(db.sessions.scan(isOpen), limit)),
+			Scopes:       db.scopes.cloneRows(firstN(db.closedScopes.rows, limit)),
 		}
 		if db.authority.dataLossAt.Unix() != 0 {
-			v.CutAt = db.authority.dataLossAt
+			v.DataLossAt = db.authority.dataLossAt
 		}
 		for _, l := range v.Unsettled {
 			left := filterRows(db.openEffects.of[l.Scope], func(e *lease.Evidence) bool { return e.Effect.Lease == l.ID })

@@ -119,7 +119,7 @@ func (r *records) selectWaiters(f store.WaiterFilter) []*waitqueue.Waiter {
 	search := store.ParseSearch(f.Search)
 	return filterRows(rows, func(w *waitqueue.Waiter) bool {
 		return (f.Ended || isWaiting(w)) && (f.Scope.IsZero() || requestsScope(w, f.Scope)) && matchesField(f.Node, w.Node) && matchesField(f.State, w.State) &&
-			w.ID >= f.FromID && (!f.Parked || w.Parked != "") && matchesHolder(f.Holder, w.Holder) && slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
+			w.ID >= f.FromID && (!f.Parked || w.Parked != "") && matchesHolder(f.Holder, w.Holder) && slices.ContainsFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool {
 			return scopes.Selects(a.Scope.String()) && search.MatchesWaiter(w, a.Scope)
 		})
 	})
@@ -141,7 +141,7 @@ func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQ
 		for _, w := range filterRows(db.waiters.lookup(requests), isWaiting) {
 			for _, sc := range w.Scopes() {
 				position := 1
-				for _, part := range []store.Place{store.PlaceNext, store.PlaceParked, store.PlaceAside} {
+				for _, part := range []store.QueueSection{store.SectionNext, store.SectionParked, store.SectionAside} {
 					ahead, _ := slices.BinarySearchFunc(db.waitingAt.of[queuePart{sc, part}], w, compareWaiterKeys)
 					position += ahead
 				}
@@ -152,7 +152,7 @@ func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQ
 	})
 }
 
-func (r *records) selectReservations(f store.PromiseFilter) []*reservation.Reservation {
+func (r *records) selectReservations(f store.ReservationFilter) []*reservation.Reservation {
 	rows := r.aliveReservations.rows
 	if f.Ended {
 		rows = r.reservations.scan(matchAll)
@@ -163,14 +163,14 @@ func (r *records) selectReservations(f store.PromiseFilter) []*reservation.Reser
 	})
 }
 
-func (s *Store) Promises(ctx context.Context, f store.PromiseFilter) ([]reservation.Reservation, error) {
+func (s *Store) ListReservations(ctx context.Context, f store.ReservationFilter) ([]reservation.Reservation, error) {
 	return runRead(ctx, s, "Promises", func(db *Database) []reservation.Reservation {
 		return db.reservations.cloneRows(pageAfterCursor(db.selectReservations(f), f.Cursor, compareNewestFirst, f.After, f.Limit))
 	})
 }
 
-func (s *Store) CountPromises(ctx context.Context, f store.PromiseFilter) (int, error) {
-	return runRead(ctx, s, "CountPromises", func(db *Database) int { return len(db.selectReservations(f)) })
+func (s *Store) CountReservations(ctx context.Context, f store.ReservationFilter) (int, error) {
+	return runRead(ctx, s, "CountReservations", func(db *Database) int { return len(db.selectReservations(f)) })
 }
 
 func (r *records) selectKeys(f store.KeyFilter) []*idempotency.Record {
@@ -235,14 +235,14 @@ func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]l
 	})
 }
 
-func (s *Store) Usage(ctx context.Context) ([]store.Use, error) {
-	return runRead(ctx, s, "Usage", func(db *Database) (out []store.Use) {
+func (s *Store) Usage(ctx context.Context) ([]store.QuotaItem, error) {
+	return runRead(ctx, s, "Usage", func(db *Database) (out []store.QuotaItem) {
 		for _, l := range db.leases.scan(func(l *lease.Lease) bool { return l.State != lease.Ended && l.Session != "" }) {
-			out = append(out, store.Use{ID: l.ID, Session: l.Session, Tenant: l.Scope.Tenant()})
+			out = append(out, store.QuotaItem{ID: l.ID, Session: l.Session, Tenant: l.Scope.Tenant()})
 		}
 		for _, w := range db.waiting.rows {
-			for _, a := range w.Asks {
-				out = append(out, store.Use{ID: w.ID, Waits: true, Session: w.Session, Tenant: a.Scope.Tenant()})
+			for _, a := range w.ScopeRequests {
+				out = append(out, store.QuotaItem{ID: w.ID, Waits: true, Session: w.Session, Tenant: a.Scope.Tenant()})
 			}
 		}
 		return out

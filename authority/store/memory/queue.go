@@ -13,18 +13,18 @@ import (
 // queuePart is one part of the queue of a scope.
 type queuePart struct {
 	scope scope.Scope
-	kind  store.Place
+	kind  store.QueueSection
 }
 
 func queuePartsOf(w *waitqueue.Waiter) []queuePart {
 	if !isWaiting(w) {
 		return nil
 	}
-	return mapSlice(w.Asks, func(a waitqueue.Ask) queuePart { return queuePart{a.Scope, store.PlaceOf(*w, a.Scope)} })
+	return mapSlice(w.ScopeRequests, func(a waitqueue.ScopeRequest) queuePart { return queuePart{a.Scope, store.SectionOf(*w, a.Scope)} })
 }
 
 func requestsScope(w *waitqueue.Waiter, sc scope.Scope) bool {
-	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return a.Scope == sc })
+	return slices.ContainsFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool { return a.Scope == sc })
 }
 
 // putWaiter does not change a request that has left its queues.
@@ -39,10 +39,10 @@ func (l *loader) queueHeads(sc scope.Scope) []*waitqueue.Waiter {
 	if l.scopeRecord(sc).Queued == 0 {
 		return nil
 	}
-	at := func(p store.Place) []*waitqueue.Waiter { return l.waitingAt.of[queuePart{sc, p}] }
-	out := slices.Concat(firstN(at(store.PlaceNext), store.Heads), firstN(at(store.PlaceParked), store.Heads))
+	at := func(p store.QueueSection) []*waitqueue.Waiter { return l.waitingAt.of[queuePart{sc, p}] }
+	out := slices.Concat(firstN(at(store.SectionNext), store.Heads), firstN(at(store.SectionParked), store.Heads))
 	if slices.Contains(l.batch.Whole, sc) {
-		out = slices.Concat(at(store.PlaceNext), at(store.PlaceParked), at(store.PlaceAside))
+		out = slices.Concat(at(store.SectionNext), at(store.SectionParked), at(store.SectionAside))
 	}
 	slices.SortFunc(out, compareWaiterKeys)
 	return out
@@ -77,7 +77,7 @@ func (l *loader) loadQueues() {
 	}
 	forEach(l.waiters.cloneRows(l.waiters.lookup(l.batch.Waiters)), l.out.Know)
 	if l.batch.Rings || slices.ContainsFunc(l.batch.Lineages, l.holdsAnyLease) {
-		l.out.Ring, l.out.Kin = l.deadlockCandidates(l.batch.Lineages)
+		l.out.Ring, l.out.LineageLeases = l.deadlockCandidates(l.batch.Lineages)
 	}
 }
 
@@ -112,7 +112,7 @@ func (s *Store) Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, er
 func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key, most, limit int) (int, []waitqueue.Waiter, error) {
 	var n int
 	nearest, err := runRead(ctx, s, "Ahead", func(db *Database) []waitqueue.Waiter {
-		next := db.waitingAt.of[queuePart{sc, store.PlaceNext}]
+		next := db.waitingAt.of[queuePart{sc, store.SectionNext}]
 		n, _ = slices.BinarySearchFunc(next, before, func(w *waitqueue.Waiter, k waitqueue.Key) int { return w.Key().Compare(k) })
 		return db.waiters.cloneRows(reversed(next[max(n-limit, 0):n]))
 	})

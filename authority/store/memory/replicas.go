@@ -52,9 +52,9 @@ type replicaRow struct {
 // is a missing file, and a copy of the value is a copy of the file.
 type Outside struct{ record restorecheck.Record }
 
-func (db *Database) replicaStatus() store.Standing {
+func (db *Database) replicaStatus() store.ReplicaStatus {
 	a, now := &db.authority, db.now()
-	return store.Standing{
+	return store.ReplicaStatus{
 		Now:        now,
 		Generation: a.generation,
 		Domains:    a.sites.version,
@@ -65,8 +65,8 @@ func (db *Database) replicaStatus() store.Standing {
 	}
 }
 
-func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
-	var st store.Standing
+func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.ReplicaStatus, error) {
+	var st store.ReplicaStatus
 	var mine replicaRow
 	err := s.runWrite(ctx, "Renew", func(c *call) (err error) {
 		mine, st, err = c.lockAndCountCommit(inc.ID)
@@ -90,9 +90,9 @@ func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standin
 
 // lockAndCountCommit locks the row of a replica, and returns it with one more commit. It returns a zero
 // row when the replica status says Missing or Behind.
-func (c *call) lockAndCountCommit(replica string) (replicaRow, store.Standing, error) {
+func (c *call) lockAndCountCommit(replica string) (replicaRow, store.ReplicaStatus, error) {
 	if err := c.lockRows(lockReplica, replica); err != nil {
-		return replicaRow{}, store.Standing{}, err
+		return replicaRow{}, store.ReplicaStatus{}, err
 	}
 	row, exists := c.replicas.get(replica)
 	st := c.replicaStatus()
@@ -166,18 +166,18 @@ func (s *Store) PrepareSwitchover(ctx context.Context, nonce string) error {
 	})
 }
 
-// Enlist implements store.Store: it registers the replica.
-func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
-	var st store.Standing
+// RegisterReplica implements store.Store: it registers the replica.
+func (s *Store) RegisterReplica(ctx context.Context, inc store.Incarnation) (store.ReplicaStatus, error) {
+	var st store.ReplicaStatus
 	own := restorecheck.Record{Replica: inc.ID}
-	err := s.runWriteWithRetries(ctx, "Enlist", func(c *call) (err error) {
+	err := s.runWriteWithRetries(ctx, "RegisterReplica", func(c *call) (err error) {
 		own.Commits = s.ackedCommits(inc.ID) + 1
 		st, err = c.registerReplica(inc, own.Commits)
 		own.Authority = c.AuthorityID()
 		return err
 	})
 	if err != nil {
-		return store.Standing{}, err
+		return store.ReplicaStatus{}, err
 	}
 	own.Generation = st.Generation
 	own.At = st.Now
@@ -189,43 +189,43 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	return st, nil
 }
 
-func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Standing, error) {
+func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.ReplicaStatus, error) {
 	last, first := c.store.lastMarker(), c.store.own.Replica == ""
 	if err := c.lockEveryScope(); err != nil {
-		return store.Standing{}, err
+		return store.ReplicaStatus{}, err
 	}
 	if err := c.lockRows(lockRoster, ""); err != nil {
-		return store.Standing{}, err
+		return store.ReplicaStatus{}, err
 	}
 	if err := c.runHook(Point{Step: StepLocked}, store.ErrUnavailable); err != nil {
-		return store.Standing{}, err
+		return store.ReplicaStatus{}, err
 	}
 	d, err := restorecheck.Decide(c.registrationFacts(inc, last.Replica), inc, last, first)
 	if err != nil {
-		return store.Standing{}, err
+		return store.ReplicaStatus{}, err
 	}
 	since, err := c.commitDataLoss(inc, d)
 	if err != nil {
-		return store.Standing{}, err
+		return store.ReplicaStatus{}, err
 	}
-	if d.Standing.Cut {
-		d.Standing.DataLoss = store.NewDataLoss(inc, d.Standing, since)
-		store.DeferIdleScopes(d.Standing.DataLoss, d.Standing.Generation, c.authority.sites.state, d.Why)
+	if d.Status.MayHaveLostData {
+		d.Status.DataLoss = store.NewDataLoss(inc, d.Status, since)
+		store.DeferIdleScopes(d.Status.DataLoss, d.Status.Generation, c.authority.sites.state, d.Why)
 		c.clearReportTimes()
 	}
 	if d.Authority != c.AuthorityID() {
 		c.cfg.Authority = d.Authority
 	}
 	c.saveAuthority(d)
-	c.saveReplicas(inc, d.Standing, commits)
-	return d.Standing, nil
+	c.saveReplicas(inc, d.Status, commits)
+	return d.Status, nil
 }
 
 // registrationFacts reads what the decision needs. former is the replica that the restore marker names.
 func (db *Database) registrationFacts(inc store.Incarnation, former string) restorecheck.Found {
 	a := db.authority
-	f := restorecheck.Found{Standing: db.replicaStatus(), Authority: db.AuthorityID(), Stored: a.registeredWith, UnsureAt: a.unsureAt}
-	f.CutAt = a.dataLossAt
+	f := restorecheck.Found{ReplicaStatus: db.replicaStatus(), Authority: db.AuthorityID(), Stored: a.registeredWith, UnsureAt: a.unsureAt}
+	f.DataLossAt = a.dataLossAt
 	f.Pausing = a.pausing
 	f.ReclaimsIn = a.reclaimsIn
 	f.Silence.Stored = a.longest
@@ -250,9 +250,9 @@ func (db *Database) registrationFacts(inc store.Incarnation, former string) rest
 // commitDataLoss commits the changes that a data loss makes to the scopes and leases. Without a
 // data loss it commits no change. It returns store.EarliestOpenLoss.
 func (c *call) commitDataLoss(inc store.Incarnation, d restorecheck.Decision) (since time.Time, err error) {
-	st := d.Standing
+	st := d.Status
 	l := store.Loaded{Now: st.Now, Generation: st.Generation, Identity: st.Identity}
-	if !st.Cut || inc.Forget == nil {
+	if !st.MayHaveLostData || inc.Forget == nil {
 		return since, c.decideAndCommit(store.Batch{}, l, func(store.Loaded) (store.Changes, error) { return store.Changes{}, nil })
 	}
 	isHeld := map[scope.Scope]bool{}
@@ -268,7 +268,7 @@ func (c *call) commitDataLoss(inc store.Incarnation, d restorecheck.Decision) (s
 	if l.Sessions, err = c.lockSessions(holderSessions(c.held.rows)); err != nil {
 		return since, err
 	}
-	since = store.EarliestOpenLoss(st.DataLoss, l.OpenCut())
+	since = store.EarliestOpenLoss(st.DataLoss, l.OpenDataLoss())
 	err = c.decideAndCommit(store.Batch{}, l, func(l store.Loaded) (store.Changes, error) { return inc.Forget(l, d.Why) })
 	if err == nil && !since.IsZero() {
 		c.postponeSessionEnds(since, st.Now)
@@ -287,11 +287,11 @@ func (r *records) postponeSessionEnds(since, to time.Time) {
 }
 
 func (r *records) saveAuthority(d restorecheck.Decision) {
-	a, st := &r.authority, d.Standing
+	a, st := &r.authority, d.Status
 	a.generation = st.Generation
 	a.registeredWith = st.Identity
 	a.longest = st.Longest
-	a.dataLossAt = d.CutAt
+	a.dataLossAt = d.DataLossAt
 	a.unsureAt = d.UnsureAt
 	a.pausing = st.Pausing
 	a.reclaimsIn = st.ReclaimsIn
@@ -301,10 +301,10 @@ func (r *records) saveAuthority(d restorecheck.Decision) {
 	}
 }
 
-func (db *Database) saveReplicas(inc store.Incarnation, st store.Standing, commits int64) {
+func (db *Database) saveReplicas(inc store.Incarnation, st store.ReplicaStatus, commits int64) {
 	now := db.now()
 	for _, r := range db.replicas.scan(matchAll) {
-		if r.id != inc.ID && (st.Cut || now.Sub(r.renewedAt) > restorecheck.Kept(inc)) {
+		if r.id != inc.ID && (st.MayHaveLostData || now.Sub(r.renewedAt) > restorecheck.Kept(inc)) {
 			db.replicas.delete(r)
 		} else if st.Raised {
 			kept := *r
@@ -338,9 +338,9 @@ func (s *Store) ReadRoster(ctx context.Context) (store.Roster, error) {
 
 func (s *Store) roster() store.Roster {
 	return store.Roster{
-		Standing:     s.db.replicaStatus(),
-		Registered:   s.db.authority.registeredWith,
-		Acknowledged: s.own.Commits,
+		ReplicaStatus: s.db.replicaStatus(),
+		Registered:    s.db.authority.registeredWith,
+		Acknowledged:  s.own.Commits,
 		Replicas: mapSlice(s.db.replicas.scan(matchAll), func(r *replicaRow) store.ReplicaRow {
 			return store.ReplicaRow{ID: r.id, Membership: r.membership, Joins: r.joins, Commits: r.commits, RenewedAt: r.renewedAt, CheckIn: r.checkIn}
 		}),

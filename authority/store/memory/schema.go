@@ -292,9 +292,9 @@ func cloneLease(l lease.Lease) lease.Lease {
 }
 
 func cloneWaiter(w waitqueue.Waiter) waitqueue.Waiter {
-	w.Asks, w.Devices = slices.Clone(w.Asks), slices.Clone(w.Devices)
-	for i := range w.Asks {
-		w.Asks[i].Expected = clonePointer(w.Asks[i].Expected)
+	w.ScopeRequests, w.Devices = slices.Clone(w.ScopeRequests), slices.Clone(w.Devices)
+	for i := range w.ScopeRequests {
+		w.ScopeRequests[i].Expected = clonePointer(w.ScopeRequests[i].Expected)
 	}
 	return w
 }

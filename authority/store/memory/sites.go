@@ -26,8 +26,8 @@ func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	var r store.SiteRecords
 	err := s.runTransaction(ctx, "ReadSites", store.ErrUnavailable, func(c *call) error {
 		a := &c.authority
-		r = store.SiteRecords{Standing: c.replicaStatus(), State: a.sites.state, Heard: map[string]time.Time{}}
-		r.CutAt, r.Pausing = a.dataLossAt, a.pausing
+		r = store.SiteRecords{ReplicaStatus: c.replicaStatus(), State: a.sites.state, Heard: map[string]time.Time{}}
+		r.DataLossAt, r.Pausing = a.dataLossAt, a.pausing
 		maps.Copy(r.Heard, a.sites.heard)
 		return c.checkCommits()
 	})
@@ -40,7 +40,7 @@ func (s *Store) SaveSites(ctx context.Context, change store.SiteChange) error {
 		if err := c.lockEveryScope(); err != nil {
 			return err
 		}
-		var st store.Standing
+		var st store.ReplicaStatus
 		mine, st, err = c.lockAndCountCommit(s.own.Replica)
 		switch {
 		case err != nil:

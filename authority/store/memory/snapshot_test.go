@@ -9,9 +9,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/memory"
 )
 
-func start(t *testing.T, db *memory.Database, id string, outside *memory.Outside) (*memory.Store, store.Standing) {
+func start(t *testing.T, db *memory.Database, id string, outside *memory.Outside) (*memory.Store, store.ReplicaStatus) {
 	s := db.Open(memory.Options{Outside: outside})
-	st, err := s.Enlist(t.Context(), store.Incarnation{ID: id})
+	st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: id})
 	require.NoError(t, err)
 	return s, st
 }
@@ -29,7 +29,7 @@ func TestARestoreIsACut(t *testing.T) {
 			db.Restore(backup, how)
 			require.Equal(t, 1, increments(t, db))
 			_, after := start(t, db, "second", outside)
-			require.True(t, after.Cut)
+			require.True(t, after.MayHaveLostData)
 			require.Greater(t, after.Generation, before.Generation)
 			require.Equal(t, how == memory.FileCopy, after.Identity == before.Identity)
 		})
@@ -54,10 +54,10 @@ func TestARestartHasADoubtOnlyWithoutItsOutsideMemory(t *testing.T) {
 	db, outside := newDatabase(), &memory.Outside{}
 	start(t, db, "first", outside)
 	_, st := start(t, db, "second", outside)
-	require.False(t, st.Cut)
+	require.False(t, st.MayHaveLostData)
 	require.Empty(t, st.Doubt)
 	_, st = start(t, db, "third", nil)
-	require.False(t, st.Cut)
+	require.False(t, st.MayHaveLostData)
 	require.NotEmpty(t, st.Doubt)
 }
 
@@ -68,5 +68,5 @@ func TestAPreparedSwitchoverIsNoCut(t *testing.T) {
 	db.Restore(db.Snapshot(), memory.Failover)
 	_, st := start(t, db, "second", outside)
 	require.True(t, st.Switchover)
-	require.False(t, st.Cut)
+	require.False(t, st.MayHaveLostData)
 }

@@ -97,7 +97,7 @@ func (db *Database) saveChanges(c store.Changes) {
 	forEach(c.Sessions, db.putSession)
 	forEach(c.Leases, db.leases.put)
 	forEach(c.Evidence, db.putEvidence)
-	forEach(c.Promises, db.putReservation)
+	forEach(c.Reservations, db.putReservation)
 	forEach(c.Waiters, db.putWaiter)
 	forEach(c.Keys, db.putKey)
 	db.audit.add(c.Audit...)
@@ -128,7 +128,7 @@ type loader struct {
 	began time.Time
 
 	out  store.Loaded
-	mine replicaRow // with this transaction counted; zero before Enlist
+	mine replicaRow // with this transaction counted; zero before RegisterReplica
 }
 
 func (l *loader) loadBatch() error {
@@ -308,7 +308,7 @@ func (l *loader) loadReservations() {
 			rows = append(rows, l.consumedBy.of[held.ID]...)
 		}
 		if len(rows) > 0 {
-			putInMap(&l.out.Promises, l.ids[i], l.reservations.cloneRows(l.reservations.sortDistinct(rows)))
+			putInMap(&l.out.Reservations, l.ids[i], l.reservations.cloneRows(l.reservations.sortDistinct(rows)))
 		}
 	}
 }

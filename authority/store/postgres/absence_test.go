@@ -26,9 +26,9 @@ func (r *cacheFixture) onScope(name string) *cacheFixture {
 	return &other
 }
 
-// enlistOther makes the second replica use its cache too.
-func (r *cacheFixture) enlistOther() {
-	_, err := r.other.Enlist(r.t.Context(), store.Incarnation{ID: "other", Live: time.Minute, MaxTTL: time.Minute, LockDelay: time.Second})
+// registerOther makes the second replica use its cache too.
+func (r *cacheFixture) registerOther() {
+	_, err := r.other.RegisterReplica(r.t.Context(), store.Incarnation{ID: "other", Live: time.Minute, MaxTTL: time.Minute, LockDelay: time.Second})
 	require.NoError(r.t, err)
 	r.run(r.other, store.Batch{}, noChanges)
 	r.run(r.s, store.Batch{}, noChanges)
@@ -53,17 +53,17 @@ func TestANewScopeAndANewLineageAreDecidedAsALoadFindsThem(t *testing.T) {
 	r := newCacheFixture(t).onScope("new")
 	job := store.Batch{Lineages: []string{"job"}, Sessions: []string{"S"}}
 	got := r.run(r.s, job, noChanges)
-	require.True(t, got.Remembered)
+	require.True(t, got.IsFromCache)
 	want := r.run(r.other, job, noChanges)
-	require.False(t, want.Remembered)
+	require.False(t, want.IsFromCache)
 	require.Equal(t, want.Scopes, got.Scopes)
 	require.Equal(t, want.Leases, got.Leases)
-	require.ElementsMatch(t, want.Kin, got.Kin)
+	require.ElementsMatch(t, want.LineageLeases, got.LineageLeases)
 
 	r = r.onScope("granted")
-	require.True(t, r.run(r.s, job, r.grantTo("job")).Remembered)
-	require.True(t, r.run(r.s, store.Batch{}, r.grant).Remembered, "the cache has the revision of the new row")
-	require.True(t, r.run(r.s, job, noChanges).Remembered, "the lease of the lineage has ended")
+	require.True(t, r.run(r.s, job, r.grantTo("job")).IsFromCache)
+	require.True(t, r.run(r.s, store.Batch{}, r.grant).IsFromCache, "the cache has the revision of the new row")
+	require.True(t, r.run(r.s, job, noChanges).IsFromCache, "the lease of the lineage has ended")
 }
 
 func TestI1_AScopeThatAnotherReplicaHasCreatedIsNotNew(t *testing.T) {
@@ -81,7 +81,7 @@ func TestI1_AScopeThatAnotherReplicaHasCreatedIsNotNew(t *testing.T) {
 			r := newCacheFixture(t).onScope("new")
 			create(r)
 			l := r.run(r.s, store.Batch{Commands: []store.Command{{Principal: "p", ID: "C"}}}, noChanges)
-			require.False(t, l.Remembered)
+			require.False(t, l.IsFromCache)
 			require.EqualValues(t, 1, l.Scopes[r.scope.ID()].Epoch)
 			require.Empty(t, l.Replayed, "the failed proof has stored no result")
 		})
@@ -95,8 +95,8 @@ func TestFC107_ALeaseOfTheLineageFailsTheProof(t *testing.T) {
 	held.run(r.other, store.Batch{}, held.grantTo("job"))
 	job := store.Batch{Lineages: []string{"job"}, Commands: []store.Command{{Principal: "p", ID: "C"}}}
 	l := r.run(r.s, job, noChanges)
-	require.False(t, l.Remembered)
-	require.Len(t, l.Kin, 1)
+	require.False(t, l.IsFromCache)
+	require.Len(t, l.LineageLeases, 1)
 	require.Empty(t, l.Replayed, "the failed proof has stored no result")
 	require.Equal(t, 1, r.countDecisions(store.Batch{Lineages: job.Lineages}), "the cache knows that the lineage holds a lease")
 }
@@ -115,7 +115,7 @@ func TestI1_ANewScopeNeedsTheRestOfTheProof(t *testing.T) {
 			_, err := r.sql.Exec(t.Context(), sql)
 			require.NoError(t, err)
 			l := r.run(r.s, store.Batch{Sessions: []string{"S"}, Commands: []store.Command{{Principal: "p", ID: "C"}}}, r.grant)
-			require.False(t, l.Remembered)
+			require.False(t, l.IsFromCache)
 			require.Empty(t, l.Replayed, "the failed proof has stored no result")
 			require.Empty(t, l.Leases)
 		})
@@ -148,7 +148,7 @@ func TestWrongAssumptionsBecomeRareAndSpareKnownScopes(t *testing.T) {
 		old := r.onScope(strconv.Itoa(i))
 		old.run(r.other, store.Batch{}, noChanges)
 		failed += old.countDecisions(store.Batch{}) - 1
-		require.True(t, r.run(r.s, store.Batch{}, noChanges).Remembered)
+		require.True(t, r.run(r.s, store.Batch{}, noChanges).IsFromCache)
 	}
 	require.Less(t, failed, scopes/3)
 }
@@ -158,7 +158,7 @@ func TestI1_OnlyOneOfTwoReplicasCreatesAScope(t *testing.T) {
 	t.Parallel()
 	for round := range 3 {
 		r := newCacheFixture(t)
-		r.enlistOther()
+		r.registerOther()
 		var scopes []scope.Scope
 		for i := range 50 {
 			scopes = append(scopes, r.onScope(fmt.Sprint(round, "-", i)).scope)
@@ -183,7 +183,7 @@ func TestI1_OnlyOneOfTwoReplicasCreatesAScope(t *testing.T) {
 		}
 		done.Wait()
 		require.Equal(t, [2]error{}, errs)
-		require.False(t, last[0].Remembered && last[1].Remembered)
+		require.False(t, last[0].IsFromCache && last[1].IsFromCache)
 		var raisedTwice int
 		require.NoError(t, r.sql.QueryRow(t.Context(), `SELECT count(*) FROM scope WHERE epoch = 2`).Scan(&raisedTwice))
 		require.Len(t, scopes, raisedTwice)

@@ -25,7 +25,7 @@ func boundTime(_ int, c sqlread.Column[sqlread.AuditRow]) string {
 }
 
 // isDecision is the predicate of the index audit_decisions.
-const isDecision = `(starts_with(actor, '` + store.PersonPrefix + `') OR action = '` + auditaction.FreezeOverridden + `'
+const isDecision = `(starts_with(actor, '` + store.OperatorPrefix + `') OR action = '` + auditaction.FreezeOverridden + `'
 	OR (action = '` + auditaction.ScopeReopened + `' AND strpos(actor, '` + auditaction.ActorOnNode + `') > 0))`
 
 // auditSearch is the condition of a query, with its arguments.
@@ -56,7 +56,7 @@ func newAuditSearch(f store.AuditFilter) *auditSearch {
 	if !f.Until.IsZero() {
 		q.addCondition(`at < ` + q.addArg(f.Until))
 	}
-	if f.OfPeople() {
+	if f.IsOfOperators() {
 		q.addCondition(isDecision)
 	}
 	if f.By == store.Nodes {

@@ -27,7 +27,7 @@ func TestARunningReplicaLeavesASwappedDatabaseAlone(t *testing.T) {
 			r.sql(`DELETE FROM incarnation`)
 
 			require.ErrorIs(t, r.grant(s), store.ErrBehind)
-			_, err := s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Witness: before.Generation, Used: before.Generation})
+			_, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Witness: before.Generation, Used: before.Generation})
 			var refusal *restorecheck.ForeignStoreError
 			require.ErrorAs(t, err, &refusal)
 			require.Equal(t, name == "empty", refusal.Empty)

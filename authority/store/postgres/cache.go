@@ -84,16 +84,16 @@ func (m *recordCache) lookupSnapshot(b store.Batch) (s snapshot, ok bool) {
 		states:  make(map[scope.ID]*scopeState, len(b.Scopes)),
 		tenants: store.TenantsOf(b.Scopes),
 		Loaded: store.Loaded{
-			Now:        b.Earliest.Truncate(time.Microsecond),
-			Generation: m.generation,
-			Domains:    m.domains,
-			Identity:   m.identity,
-			Switchover: m.switchover,
-			Remembered: true,
-			ClockSteps: m.clockSteps,
-			Scopes:     make(map[scope.ID]lease.Record, len(b.Scopes)),
-			Leases:     map[scope.ID][]lease.Lease{},
-			Sessions:   map[string]lease.Session{},
+			Now:         b.Earliest.Truncate(time.Microsecond),
+			Generation:  m.generation,
+			Domains:     m.domains,
+			Identity:    m.identity,
+			Switchover:  m.switchover,
+			IsFromCache: true,
+			ClockSteps:  m.clockSteps,
+			Scopes:      make(map[scope.ID]lease.Record, len(b.Scopes)),
+			Leases:      map[scope.ID][]lease.Lease{},
+			Sessions:    map[string]lease.Session{},
 		},
 	}
 	if !s.Now.After(m.now) { // requests are served in the order of their times
@@ -124,7 +124,7 @@ func (m *recordCache) lookupSnapshot(b store.Batch) (s snapshot, ok bool) {
 		}
 		s.freezes = append(s.freezes, freezes...)
 	}
-	s.Promises = store.PromisedOn(b.Scopes, s.freezes)
+	s.Reservations = store.PromisedOn(b.Scopes, s.freezes)
 	return s, m.generation != 0 && m.lookupSessions(&s.Loaded, b.Sessions)
 }
 
@@ -196,7 +196,7 @@ func (m *recordCache) applyCommit(s snapshot, c store.Changes) {
 	for id := range s.Scopes {
 		m.scopes.put(id, after[id])
 	}
-	m.recordLineages(s.Kin)
+	m.recordLineages(s.LineageLeases)
 	m.recordLineages(c.Leases)
 	for _, v := range s.Sessions {
 		m.sessions.put(v.ID, v)
@@ -204,9 +204,9 @@ func (m *recordCache) applyCommit(s snapshot, c store.Changes) {
 	for _, v := range c.Sessions {
 		m.sessions.put(v.ID, v)
 	}
-	if len(c.Promises) > 0 {
+	if len(c.Reservations) > 0 {
 		m.freezes.clear()
-	} else if !s.Remembered {
+	} else if !s.IsFromCache {
 		for _, tenant := range s.tenants {
 			m.freezes.put(tenant, slices.DeleteFunc(slices.Clone(s.freezes), func(r reservation.Reservation) bool { return r.Tenant() != tenant }))
 		}
@@ -262,16 +262,16 @@ func applyScopeChanges(s snapshot, c store.Changes) map[scope.ID]*scopeState {
 		}
 	}
 	for i := range c.Waiters {
-		for _, a := range c.Waiters[i].Asks {
-			place := store.PlaceOf(c.Waiters[i], a.Scope)
-			if state := after[a.Scope.ID()]; state != nil && place != store.PlaceParked {
+		for _, a := range c.Waiters[i].ScopeRequests {
+			place := store.SectionOf(c.Waiters[i], a.Scope)
+			if state := after[a.Scope.ID()]; state != nil && place != store.SectionParked {
 				state.putWaiter(&c.Waiters[i], place)
 			} else {
 				delete(after, a.Scope.ID())
 			}
 		}
 	}
-	for _, r := range c.Promises {
+	for _, r := range c.Reservations {
 		if sc, err := scope.Parse(r.On); err == nil && r.Kind != reservation.Freeze {
 			delete(after, sc.ID())
 		}
@@ -295,10 +295,10 @@ func (s *scopeState) putLeases(changed []lease.Lease) {
 }
 
 // putWaiter adds a request only where no unknown one can be before it.
-func (s *scopeState) putWaiter(w *waitqueue.Waiter, place store.Place) {
+func (s *scopeState) putWaiter(w *waitqueue.Waiter, place store.QueueSection) {
 	s.next = slices.DeleteFunc(s.next, func(old waitqueue.Waiter) bool { return old.ID == w.ID })
 	at, _ := slices.BinarySearchFunc(s.next, w.Key(), func(old waitqueue.Waiter, k waitqueue.Key) int { return old.Key().Compare(k) })
-	if place == store.PlaceNext && (s.complete || at < len(s.next)) {
+	if place == store.SectionNext && (s.complete || at < len(s.next)) {
 		s.next = slices.Insert(s.next, at, *w)
 	}
 	if len(s.next) > maxCachedWaiters {
@@ -310,7 +310,7 @@ func (s *scopeState) putWaiter(w *waitqueue.Waiter, place store.Place) {
 // if it cannot be cached.
 func (s *snapshot) cacheableState(id scope.ID, revision int64, heads int) *scopeState {
 	q := s.Queues[id]
-	if len(q.Parked) > 0 || slices.ContainsFunc(s.Promises[id], func(r reservation.Reservation) bool { return r.Kind != reservation.Freeze }) {
+	if len(q.Parked) > 0 || slices.ContainsFunc(s.Reservations[id], func(r reservation.Reservation) bool { return r.Kind != reservation.Freeze }) {
 		return nil
 	}
 	state := &scopeState{revision: revision, record: s.Scopes[id], leases: s.Leases[id], complete: len(q.Next) < heads}
@@ -366,7 +366,7 @@ func (s *Store) transactFromCache(ctx context.Context, b store.Batch, decide fun
 		return 0, errCacheMiss
 	}
 	c, err := decide(known.Loaded)
-	if err != nil || len(c.Evidence)+len(c.Promises)+len(c.Keys) > 0 || len(c.Results) < len(b.Commands) {
+	if err != nil || len(c.Evidence)+len(c.Reservations)+len(c.Keys) > 0 || len(c.Results) < len(b.Commands) {
 		return 0, errCacheMiss // only records that were read from the database may fail a transaction
 	}
 	sql, args := s.sql.proved, slices.Concat(writeArgs(known.Loaded, c), commandArrays(b.Commands, c.Results), known.proofArgs(b, mine))

@@ -41,7 +41,7 @@ func newCacheFixtureAt(t *testing.T, url string) *cacheFixture {
 	t.Cleanup(func() { r.sql.Close(t.Context()) })
 	r.scope, err = scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
-	st, err := r.s.Enlist(t.Context(), store.Incarnation{ID: "replica", Live: time.Minute, MaxTTL: time.Minute, LockDelay: time.Second})
+	st, err := r.s.RegisterReplica(t.Context(), store.Incarnation{ID: "replica", Live: time.Minute, MaxTTL: time.Minute, LockDelay: time.Second})
 	require.NoError(t, err)
 	r.now = st.Now
 	r.run(r.s, store.Batch{}, func(l store.Loaded) store.Changes {
@@ -78,7 +78,7 @@ func (r *cacheFixture) grant(l store.Loaded) (c store.Changes) {
 }
 
 func (r *cacheFixture) waiter(at time.Time) waitqueue.Waiter {
-	return waitqueue.Waiter{ID: r.id(), Session: "S", Asks: []waitqueue.Ask{{Scope: r.scope, Units: 1}}, State: waitqueue.Waiting, OrderAt: at, WaitUntil: at}
+	return waitqueue.Waiter{ID: r.id(), Session: "S", ScopeRequests: []waitqueue.ScopeRequest{{Scope: r.scope, Units: 1}}, State: waitqueue.Waiting, OrderAt: at, WaitUntil: at}
 }
 
 // run returns what the decision that was committed has seen.
@@ -155,10 +155,10 @@ func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 			_, err := r.sql.Exec(t.Context(), c.known)
 			require.NoError(t, err)
 			r.run(r.s, store.Batch{}, noChanges)
-			require.True(t, r.run(r.s, store.Batch{Commands: []store.Command{{Principal: "p", ID: "B"}}, Waiters: []string{"V"}}, noChanges).Remembered)
+			require.True(t, r.run(r.s, store.Batch{Commands: []store.Command{{Principal: "p", ID: "B"}}, Waiters: []string{"V"}}, noChanges).IsFromCache)
 			_, err = r.sql.Exec(t.Context(), c.sql)
 			require.NoError(t, err)
-			require.False(t, r.run(r.s, c.batch, noChanges).Remembered)
+			require.False(t, r.run(r.s, c.batch, noChanges).IsFromCache)
 		})
 	}
 }
@@ -167,7 +167,7 @@ func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 func TestFC97_ARevisionThatRepeatsAfterARestoreProvesNothing(t *testing.T) {
 	t.Parallel()
 	r := newCacheFixture(t)
-	require.True(t, r.run(r.s, store.Batch{}, r.grant).Remembered)
+	require.True(t, r.run(r.s, store.Batch{}, r.grant).IsFromCache)
 	_, err := r.sql.Exec(t.Context(), `UPDATE incarnation SET commits = commits - 1`)
 	require.NoError(t, err)
 	_, err = r.try(r.s, store.Batch{}, r.grant)
@@ -216,7 +216,7 @@ func TestWhatIsRememberedIsWhatALoadFinds(t *testing.T) {
 		}
 		want := r.run(r.other, store.Batch{}, noChanges) // it has not registered, so it reads
 		got := r.run(r.s, store.Batch{}, r.randomChange(random, step < steps/2))
-		if !got.Remembered {
+		if !got.IsFromCache {
 			continue
 		}
 		cacheHits++

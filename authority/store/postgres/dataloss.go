@@ -43,7 +43,7 @@ func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
 
 // applyDataLoss makes the changes of a data loss to leases and the scopes that are not idle, and adds the
 // rest to writes. st has the data loss before this one.
-func (s *Store) applyDataLoss(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch, st store.Standing, inc store.Incarnation, why string) (*lease.DataLoss, error) {
+func (s *Store) applyDataLoss(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch, st store.ReplicaStatus, inc store.Incarnation, why string) (*lease.DataLoss, error) {
 	openLossAt, err := s.forgetScopes(ctx, conn, st, inc, why)
 	if err != nil {
 		return nil, err
@@ -63,9 +63,9 @@ func (s *Store) applyDataLoss(ctx context.Context, conn *pgxpool.Conn, writes *p
 	return loss, nil
 }
 
-// forgetScopes writes what inc.Forget decides, and returns the earliest OpenCut. The caller holds the lock
+// forgetScopes writes what inc.Forget decides, and returns the earliest OpenDataLoss. The caller holds the lock
 // on the scopes, so only heartbeats can hold a session.
-func (s *Store) forgetScopes(ctx context.Context, conn *pgxpool.Conn, st store.Standing, inc store.Incarnation, why string) (since time.Time, _ error) {
+func (s *Store) forgetScopes(ctx context.Context, conn *pgxpool.Conn, st store.ReplicaStatus, inc store.Incarnation, why string) (since time.Time, _ error) {
 	if inc.Forget == nil {
 		return since, nil
 	}
@@ -79,7 +79,7 @@ func (s *Store) forgetScopes(ctx context.Context, conn *pgxpool.Conn, st store.S
 		if err != nil {
 			return since, err
 		}
-		if first := l.OpenCut(); since.IsZero() || !first.IsZero() && first.Before(since) {
+		if first := l.OpenDataLoss(); since.IsZero() || !first.IsZero() && first.Before(since) {
 			since = first
 		}
 		l.Now = st.Now

@@ -15,7 +15,7 @@ import (
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
 	err := s.views.inSnapshot(ctx, func(tx pgx.Tx) error {
-		err := decoder{tx.QueryRow(ctx, `SELECT generation, nullif(cut_at, 'epoch'), clock_timestamp() FROM authority`)}.Decode(&v.Generation, &v.CutAt, &v.Now)
+		err := decoder{tx.QueryRow(ctx, `SELECT generation, nullif(cut_at, 'epoch'), clock_timestamp() FROM authority`)}.Decode(&v.Generation, &v.DataLossAt, &v.Now)
 		if err == nil {
 			err = allocateSurvey(ctx, tx, &v, limit)
 		}
@@ -26,7 +26,7 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 		appendQueryRows(r, &v.Calls, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM lease l,
 			LATERAL (SELECT * FROM effect WHERE lease = l.id AND certainty < 2 LIMIT $1) e WHERE l.unsettled LIMIT $1`, limit)
 		appendQueryRows(r, &v.Waiters, sqlread.ScanWaiter, `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT $1`, limit)
-		appendQueryRows(r, &v.Promises, sqlread.ScanReservation, `SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.state IN ('pending', 'active') LIMIT $1`, limit)
+		appendQueryRows(r, &v.Reservations, sqlread.ScanReservation, `SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.state IN ('pending', 'active') LIMIT $1`, limit)
 		appendQueryRows(r, &v.Sessions, sqlread.NewSessionScanner(), `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' LIMIT $1`, limit)
 		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, namedSessions, v.MissingSessions())
 		v.Nodes = slices.Grow(v.Nodes, len(v.Sessions))

@@ -86,7 +86,7 @@ func TestFC98_APromotionIsSeenByTheNextTransaction(t *testing.T) {
 	primary := startServer(t, pgtest.Options{})
 	db := primary.Database(t)
 	require.NoError(t, postgres.Migrate(t.Context(), db))
-	before, err := open(t, db).Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
+	before, err := open(t, db).RegisterReplica(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
 	require.NoError(t, err)
 
 	standby := startServer(t, pgtest.Options{Basebackup: primary})
@@ -107,7 +107,7 @@ func TestFC98_APromotionIsSeenByTheNextTransaction(t *testing.T) {
 	require.Equal(t, before.Identity.System, seen.System)
 	require.NotEqual(t, before.Identity.Timeline, seen.Timeline, "the new timeline at once, before any checkpoint")
 
-	after, err := s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
+	after, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
 	require.NoError(t, err)
 	require.True(t, after.Raised)
 	require.Greater(t, after.Generation, before.Generation)

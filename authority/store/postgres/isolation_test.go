@@ -45,6 +45,6 @@ func TestACommitInOneRoundTripIsReadCommitted(t *testing.T) {
 	for _, url := range []string{pooler, newSerializableDatabase(t)} {
 		r := newCacheFixtureAt(t, url)
 		r.run(r.s, store.Batch{}, r.grant) // fills the cache
-		require.True(t, r.run(r.s, store.Batch{}, r.grant).Remembered)
+		require.True(t, r.run(r.s, store.Batch{}, r.grant).IsFromCache)
 	}
 }

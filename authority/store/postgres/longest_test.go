@@ -36,12 +36,12 @@ func TestTheLongestSilenceIsAddedToADatabaseOfBefore(t *testing.T) {
 	migration, err := os.ReadFile("migrations/00014_longest.sql") // alone: the later ones have run
 	require.NoError(t, err)
 	r.sql(string(migration))
-	s, err = postgres.Open(t.Context(), postgres.Config{URL: r.url, MaxTTL: time.Minute, MemoryPath: r.markerPath})
+	s, err = postgres.Open(t.Context(), postgres.Config{URL: r.url, MaxTTL: time.Minute, MarkerPath: r.markerPath})
 	require.NoError(t, err)
 	defer s.Close()
-	st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I2", Live: time.Minute, MaxTTL: time.Minute, LockDelay: time.Second})
+	st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I2", Live: time.Minute, MaxTTL: time.Minute, LockDelay: time.Second})
 	require.NoError(t, err)
-	require.False(t, st.Cut)
+	require.False(t, st.MayHaveLostData)
 	require.Empty(t, st.Doubt)
 	require.Equal(t, 20*time.Minute+time.Second, st.Longest)
 }
@@ -55,7 +55,7 @@ func TestTheOutsideMemoryKnowsWhatOtherReplicasAllow(t *testing.T) {
 	mine := r.markerPath
 	r.markerPath = filepath.Join(t.TempDir(), "other.json")
 	other, _ := r.start("I2")
-	_, err := other.Enlist(t.Context(), store.Incarnation{ID: "I2", Live: time.Minute, MaxTTL: time.Hour, LockDelay: time.Second})
+	_, err := other.RegisterReplica(t.Context(), store.Incarnation{ID: "I2", Live: time.Minute, MaxTTL: time.Hour, LockDelay: time.Second})
 	require.NoError(t, err)
 	_, err = s.Renew(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
@@ -66,6 +66,6 @@ func TestTheOutsideMemoryKnowsWhatOtherReplicasAllow(t *testing.T) {
 	r.sql(`UPDATE authority SET longest = '1 minute'`)
 	r.markerPath = mine
 	_, st := r.start("I3")
-	require.True(t, st.Cut)
+	require.True(t, st.MayHaveLostData)
 	require.Equal(t, time.Hour+time.Second, st.Longest)
 }

@@ -33,7 +33,7 @@ func TestMarks_AgreeWithAReplicaOfRelease03(t *testing.T) {
 
 	require.NoError(t, postgres.Migrate(t.Context(), url))
 	s := open(t, url)
-	_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
+	_, err = s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
 	require.NoError(t, err)
 	read := func() lease.Lease {
 		l, err := s.Lease(t.Context(), "L1")

@@ -193,7 +193,7 @@ func (t *moveTarget) Finish(ctx context.Context, moveID string, g epoch.Generati
 
 // WriteMarker implements move.Target.
 func (t *moveTarget) WriteMarker() error {
-	replica := replicaState{path: t.cfg.MemoryPath}
+	replica := replicaState{path: t.cfg.MarkerPath}
 	return replica.recordRegistration(t.marker)
 }
 

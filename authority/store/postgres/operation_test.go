@@ -42,7 +42,7 @@ func saveSites(t *testing.T, s *postgres.Store) error {
 	t.Helper()
 	read, err := s.ReadSites(t.Context())
 	require.NoError(t, err)
-	return s.SaveSites(t.Context(), store.SiteChange{Read: read.Standing, Version: "V", State: domain.State{Site: "east"}})
+	return s.SaveSites(t.Context(), store.SiteChange{Read: read.ReplicaStatus, Version: "V", State: domain.State{Site: "east"}})
 }
 
 func TestARegistrationMovesTheAuditSequenceBehindLinesAndChain(t *testing.T) {
@@ -60,7 +60,7 @@ func TestARegistrationMovesTheAuditSequenceBehindLinesAndChain(t *testing.T) {
 			db := recordsOf(t, newMigratedDatabase(t))
 			execSQL(t, db.watch, c.copied...)
 			s := open(t, db.url)
-			_, err := s.Enlist(t.Context(), firstReplica)
+			_, err := s.RegisterReplica(t.Context(), firstReplica)
 			require.NoError(t, err)
 			require.NoError(t, s.Record(t.Context(), lease.Audit{Action: "test"}))
 			var seq int64
@@ -75,7 +75,7 @@ func TestARoleWithoutRightsOnSequencesRegisters(t *testing.T) {
 	db := recordsOf(t, newMigratedDatabase(t))
 	role := db.watch.Config().Database
 	execSQL(t, db.watch, `CREATE ROLE `+role+` LOGIN`, `GRANT ALL ON ALL TABLES IN SCHEMA public TO `+role)
-	_, err := open(t, db.url+"&user="+role).Enlist(t.Context(), firstReplica)
+	_, err := open(t, db.url+"&user="+role).RegisterReplica(t.Context(), firstReplica)
 	require.NoError(t, err)
 }
 
@@ -101,7 +101,7 @@ func TestTheTableLockOutwaitsAutovacuum(t *testing.T) {
 	const vacuuming = `SELECT count(*) > 0 FROM pg_stat_progress_vacuum WHERE relid = 'scope'::regclass`
 
 	awaitTrue(t, db.watch, vacuuming)
-	_, err = s.Enlist(t.Context(), firstReplica)
+	_, err = s.RegisterReplica(t.Context(), firstReplica)
 	require.NoError(t, err)
 	awaitTrue(t, db.watch, vacuuming)
 	require.NoError(t, saveSites(t, s))
@@ -112,7 +112,7 @@ func TestATableLockThatTimesOutNamesItsHolder(t *testing.T) {
 	db := recordsOf(t, newMigratedDatabase(t))
 	s := open(t, db.url)
 	execSQL(t, db.watch, `BEGIN`, `ANALYZE scope`)
-	_, err := s.Enlist(t.Context(), firstReplica)
+	_, err := s.RegisterReplica(t.Context(), firstReplica)
 	require.ErrorIs(t, err, store.ErrConflict)
 	require.ErrorContains(t, err, fmt.Sprintf("process %d (ShareUpdateExclusiveLock, user postgres, ANALYZE scope)", db.watch.PgConn().PID()))
 }
@@ -146,7 +146,7 @@ func TestEnlist_DelaysNoGrantWhileItWaitsForAVacuum(t *testing.T) {
 	go func() {
 		err := store.ErrConflict
 		for errors.Is(err, store.ErrConflict) { // as the start of a replica does
-			_, err = s.Enlist(t.Context(), firstReplica)
+			_, err = s.RegisterReplica(t.Context(), firstReplica)
 		}
 		registered <- err
 	}()

@@ -19,7 +19,7 @@ func TestEpoch3_EachQuickRestartOfTheOnlyReplicaRaisesTheGeneration(t *testing.T
 		require.NoError(t, s.Close())
 		next, st := r.start(id)
 		require.Greater(t, st.Generation, before.Generation, id)
-		require.False(t, st.Cut || st.Pausing, "no lease ends, and nobody waits")
+		require.False(t, st.MayHaveLostData || st.Pausing, "no lease ends, and nobody waits")
 		s, before = next, st
 	}
 }
@@ -96,7 +96,7 @@ func TestEnlist_RejectsAnEarlierReleaseWhileIdleScopesAreClosed(t *testing.T) {
 	s, _ := r.start("I1")
 	require.NoError(t, registerAsEarlierRelease("before"))
 
-	st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Recover: "a test"})
+	st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Recover: "a test"})
 	require.NoError(t, err)
 	require.ErrorContains(t, registerAsEarlierRelease("during"), "would grant scopes that must stay closed")
 

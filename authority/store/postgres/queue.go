@@ -34,14 +34,14 @@ const (
 // queueEntriesQuery selects the first @first entries of each kind in each queue, so its cost does
 // not grow with the queue. It selects the queues of b.Whole completely.
 func queueEntriesQuery(b store.Batch) string {
-	first := func(kind store.Place, limit string) string {
+	first := func(kind store.QueueSection, limit string) string {
 		return `(SELECT * FROM place WHERE scope_id = s.id AND standing <> 'past' AND standing = '` + string(kind) + `' ORDER BY order_at, waiter LIMIT ` + limit + `)`
 	}
-	arms := first(store.PlaceNext, `@first::bigint`) + ` UNION ALL ` + first(store.PlaceParked, `@first::bigint`)
+	arms := first(store.SectionNext, `@first::bigint`) + ` UNION ALL ` + first(store.SectionParked, `@first::bigint`)
 	if len(b.Whole) > 0 {
 		const upTo = `CASE WHEN s.id = ANY(@whole::bytea[]) THEN NULL ELSE `
-		arms = first(store.PlaceNext, upTo+`@first::bigint END`) + ` UNION ALL ` + first(store.PlaceParked, upTo+`@first::bigint END`) +
-			` UNION ALL ` + first(store.PlaceAside, upTo+`0 END`)
+		arms = first(store.SectionNext, upTo+`@first::bigint END`) + ` UNION ALL ` + first(store.SectionParked, upTo+`@first::bigint END`) +
+			` UNION ALL ` + first(store.SectionAside, upTo+`0 END`)
 	}
 	all := `SELECT p.scope_id, p.waiter, p.session, p.order_at, false AS overdue FROM scope s CROSS JOIN LATERAL (` + arms + `) p
 		WHERE s.id = ANY(@scopes::bytea[]) AND s.queued > 0`
@@ -93,8 +93,8 @@ func readNamedWaiters(r pgx.BatchResults, l *store.Loaded, b store.Batch) error 
 	if len(b.Lineages) == 0 {
 		return nil
 	}
-	kin, err := readNextRows(r, sqlread.ScanLease)
-	l.Kin = kin
+	lineageLeases, err := readNextRows(r, sqlread.ScanLease)
+	l.LineageLeases = lineageLeases
 	return err
 }
 
@@ -120,7 +120,7 @@ func (s *Store) queueSessionLocks(p *pgx.Batch, l *pendingLoad, queues bool) {
 // queues, the candidates for a deadlock cycle, and the clock once more.
 func (s *Store) runSecondLoadPipeline(ctx context.Context, conn *pgxpool.Conn, l *pendingLoad) error {
 	b := l.batch
-	queues, cycles := l.Queued() && !l.withQueues, b.Rings || len(l.Kin) > 0
+	queues, cycles := l.Queued() && !l.withQueues, b.Rings || len(l.LineageLeases) > 0
 	if !queues && !cycles {
 		return nil
 	}
@@ -223,8 +223,8 @@ func readDeadlockCandidates(r pgx.BatchResults, l *store.Loaded) error {
 	if l.Ring, err = readNextRows(r, sqlread.ScanWaiter); err != nil {
 		return err
 	}
-	l.Kin, err = readNextRows(r, sqlread.ScanLease)
-	l.Kin = slices.DeleteFunc(l.Kin, func(now lease.Lease) bool {
+	l.LineageLeases, err = readNextRows(r, sqlread.ScanLease)
+	l.LineageLeases = slices.DeleteFunc(l.LineageLeases, func(now lease.Lease) bool {
 		return !slices.ContainsFunc(before, func(was lease.Lease) bool { return was.ID == now.ID })
 	})
 	return err
@@ -263,7 +263,7 @@ func waiterArrays(l store.Loaded, ws []waitqueue.Waiter) []any {
 		idsNotLoaded(ids, l.Waiters),
 		columnArray(entries, func(p queueEntry) string { return p.ID }),
 		columnArray(entries, func(p queueEntry) []byte { return scopeKey(p.scope) }),
-		columnArray(entries, func(p queueEntry) string { return string(store.PlaceOf(p.Waiter, p.scope)) }),
+		columnArray(entries, func(p queueEntry) string { return string(store.SectionOf(p.Waiter, p.scope)) }),
 		columnArray(entries, func(p queueEntry) time.Time { return p.OrderAt }),
 		columnArray(entries, func(p queueEntry) time.Time { return p.WaitUntil }),
 		columnArray(entries, func(p queueEntry) string { return p.Session }),

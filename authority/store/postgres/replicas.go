@@ -39,42 +39,42 @@ const countingQuery = `WITH counted AS (
 const checkingQuery = `SELECT ` + statusColumns + `, $1 <> '' AND NOT EXISTS (SELECT 1 FROM incarnation WHERE id = $1 AND commits >= $2 AND ` + mayServe + `) FROM authority a`
 
 // readCheckedStatus reads the result of checkingQuery. It fails with store.ErrBehind on an older copy.
-func readCheckedStatus(rows pgx.Rows, err error) (store.Standing, error) {
-	found, err := collectRows(rows, err, func(r sqlread.Row) (st store.Standing, err error) {
+func readCheckedStatus(rows pgx.Rows, err error) (store.ReplicaStatus, error) {
+	found, err := collectRows(rows, err, func(r sqlread.Row) (st store.ReplicaStatus, err error) {
 		err = scanStatusInto(r, &st, &st.Behind)
 		return st, err
 	})
 	switch {
 	case err != nil:
-		return store.Standing{}, err
+		return store.ReplicaStatus{}, err
 	case len(found) == 0:
-		return store.Standing{}, errNoAuthority
+		return store.ReplicaStatus{}, errNoAuthority
 	case found[0].Behind:
-		return store.Standing{}, store.ErrBehind
+		return store.ReplicaStatus{}, store.ErrBehind
 	}
 	return found[0], nil
 }
 
 // scanStatusInto scans statusColumns, and the columns that follow them.
-func scanStatusInto(r sqlread.Row, st *store.Standing, more ...any) error {
+func scanStatusInto(r sqlread.Row, st *store.ReplicaStatus, more ...any) error {
 	return r.Decode(append([]any{&st.Generation, &st.Identity.System, &st.Identity.Timeline, &st.Now, &st.Longest, &st.Domains, &st.ClockSteps, &st.Switchover}, more...)...)
 }
 
-func scanStatus(r sqlread.Row) (store.Standing, error) {
-	var st store.Standing
+func scanStatus(r sqlread.Row) (store.ReplicaStatus, error) {
+	var st store.ReplicaStatus
 	err := scanStatusInto(r, &st)
 	return st, err
 }
 
 // countedStatus is the replica status with the commits of the replica; 0: none were counted.
 type countedStatus struct {
-	store.Standing
+	store.ReplicaStatus
 	commits int64
 }
 
 func scanCountedStatus(r sqlread.Row) (countedStatus, error) {
 	var c countedStatus
-	err := scanStatusInto(r, &c.Standing, &c.commits, &c.Missing)
+	err := scanStatusInto(r, &c.ReplicaStatus, &c.commits, &c.Missing)
 	c.Behind = c.commits == 0 && !c.Missing
 	return c, err
 }
@@ -91,7 +91,7 @@ func readStatus(r pgx.BatchResults, l *store.Loaded) error {
 	return nil
 }
 
-func copyStatusTo(l *store.Loaded, st store.Standing) {
+func copyStatusTo(l *store.Loaded, st store.ReplicaStatus) {
 	l.Identity = st.Identity
 	l.Generation = st.Generation
 	l.Domains = st.Domains
@@ -100,12 +100,12 @@ func copyStatusTo(l *store.Loaded, st store.Standing) {
 	l.ClockSteps = st.ClockSteps
 }
 
-// Enlist implements store.Store: it registers the replica. The raise of the generation locks the
+// RegisterReplica implements store.Store: it registers the replica. The raise of the generation locks the
 // scopes against every granting transaction before it reads anything (FC-94).
-func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
+func (s *Store) RegisterReplica(ctx context.Context, inc store.Incarnation) (store.ReplicaStatus, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dataLossTimeout)
 	defer cancel()
-	var st store.Standing
+	var st store.ReplicaStatus
 	var e restorecheck.Found
 	if inc.Recover == "" { // root may run that, and the service could not open its lock file
 		s.self.tryLockMarker()
@@ -123,20 +123,20 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 			if err != nil {
 				return nil, s.disconnectIfForeign(err)
 			}
-			st, e.Authority = d.Standing, d.Authority
+			st, e.Authority = d.Status, d.Authority
 			writes := buildRegistrationWrites(inc, d, commits, ended)
-			if st.DataLoss, err = readDataLoss(conn.QueryRow(ctx, sqlread.DataLossQuery)); err == nil && st.Cut {
+			if st.DataLoss, err = readDataLoss(conn.QueryRow(ctx, sqlread.DataLossQuery)); err == nil && st.MayHaveLostData {
 				st.DataLoss, err = s.applyDataLoss(ctx, conn, writes, st, inc, d.Why)
 			}
 			return writes, err
 		})
 	})
 	if err != nil {
-		return store.Standing{}, err
+		return store.ReplicaStatus{}, err
 	}
 	s.cache.invalidate()
 	unsaved := s.self.recordRegistration(restorecheck.Record{Authority: e.Authority, Replica: inc.ID, Commits: commits, Generation: st.Generation, At: st.Now, Longest: st.Longest})
-	st.Memory = errors.Join(problem, unsaved)
+	st.MarkerErr = errors.Join(problem, unsaved)
 	return st, nil
 }
 
@@ -174,7 +174,7 @@ func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc
 		}
 	}
 	err = results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Domains, &e.ClockSteps, &e.Switchover,
-		&e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt, &e.Pausing, &e.ReclaimsIn, &e.Silence.Sessions, &e.Silence.Replicas, &live, &e.Authority, &e.Commits, &e.Newest)
+		&e.Stored.System, &e.Stored.Timeline, &e.DataLossAt, &e.UnsureAt, &e.Pausing, &e.ReclaimsIn, &e.Silence.Sessions, &e.Silence.Replicas, &live, &e.Authority, &e.Commits, &e.Newest)
 	closeErr := results.Close()
 	if err == nil {
 		err = closeErr
@@ -183,12 +183,12 @@ func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc
 }
 
 func buildRegistrationWrites(inc store.Incarnation, d restorecheck.Decision, commits int64, ended string) *pgx.Batch {
-	w, st := &pgx.Batch{}, d.Standing
+	w, st := &pgx.Batch{}, d.Status
 	w.Queue(`UPDATE authority SET generation = $1, system_id = $2, timeline = $3, switchover = CASE WHEN $4 THEN '' ELSE switchover END,
 		cut_at = $5, unsure_at = $6, longest = $7, pausing = $8, reclaims_in = $9`,
-		int32(st.Generation), st.Identity.System, st.Identity.Timeline, st.Switchover, d.CutAt, d.UnsureAt, st.Longest, st.Pausing, int32(st.ReclaimsIn))
+		int32(st.Generation), st.Identity.System, st.Identity.Timeline, st.Switchover, d.DataLossAt, d.UnsureAt, st.Longest, st.Pausing, int32(st.ReclaimsIn))
 	w.Queue(`UPDATE authority SET id = $1 WHERE id <> $1`, d.Authority)
-	w.Queue(`DELETE FROM incarnation WHERE id <> $1 AND (renewed_at < clock_timestamp() - $2::interval OR $3)`, inc.ID, restorecheck.Kept(inc), st.Cut)
+	w.Queue(`DELETE FROM incarnation WHERE id <> $1 AND (renewed_at < clock_timestamp() - $2::interval OR $3)`, inc.ID, restorecheck.Kept(inc), st.MayHaveLostData)
 	if ended != "" { // nor will it be live for the start after this one
 		w.Queue(`UPDATE incarnation SET renewed_at = least(renewed_at, clock_timestamp() - $2::interval) WHERE id = $1`, ended, inc.Live)
 	}
@@ -209,7 +209,7 @@ func buildRegistrationWrites(inc store.Incarnation, d restorecheck.Decision, com
 	return w
 }
 
-func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
+func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.ReplicaStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	p := &pgx.Batch{}
@@ -220,11 +220,11 @@ func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standin
 		err = translateCommitError(closeErr)
 	}
 	if err != nil || c.Missing || c.Behind {
-		return c.Standing, err
+		return c.ReplicaStatus, err
 	}
 	s.self.recordCommit(replicaRow{inc.ID, c.commits})
-	c.Memory = s.self.recordRenewal(c.Standing)
-	return c.Standing, nil
+	c.MarkerErr = s.self.recordRenewal(c.ReplicaStatus)
+	return c.ReplicaStatus, nil
 }
 
 func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
@@ -272,7 +272,7 @@ func (s *Store) ReadRoster(ctx context.Context) (store.Roster, error) {
 func collectRoster(rows pgx.Rows, err error, acknowledged int64) (store.Roster, error) {
 	r := store.Roster{Acknowledged: acknowledged}
 	r.Replicas, err = collectRows(rows, err, func(row sqlread.Row) (v store.ReplicaRow, err error) {
-		err = scanStatusInto(row, &r.Standing, &r.Registered.System, &r.Registered.Timeline, &v.ID, &v.Membership, &v.Joins, &v.Commits, &v.RenewedAt, &v.CheckIn)
+		err = scanStatusInto(row, &r.ReplicaStatus, &r.Registered.System, &r.Registered.Timeline, &v.ID, &v.Membership, &v.Joins, &v.Commits, &v.RenewedAt, &v.CheckIn)
 		return v, err
 	})
 	switch {
@@ -303,7 +303,7 @@ func (s *Store) ChangeRoster(ctx context.Context, change func(store.Roster) []st
 	})
 }
 
-// lockAndReadRoster begins a transaction with the lock that Enlist takes on the row of the authority.
+// lockAndReadRoster begins a transaction with the lock that RegisterReplica takes on the row of the authority.
 func (s *Store) lockAndReadRoster(ctx context.Context, conn *pgxpool.Conn) (store.Roster, error) {
 	acknowledged := s.self.currentRow().commits
 	p := &pgx.Batch{}

@@ -37,7 +37,7 @@ func readReservations(r pgx.BatchResults, l *snapshot, b store.Batch) error {
 	if err != nil {
 		return err
 	}
-	l.Promises = store.PromisedOn(b.Scopes, reservations)
+	l.Reservations = store.PromisedOn(b.Scopes, reservations)
 	l.freezes = slices.DeleteFunc(reservations, func(r reservation.Reservation) bool { return r.Kind != reservation.Freeze })
 	if len(b.Freezes) == 0 {
 		return nil

@@ -42,17 +42,17 @@ func (r restorable) sql(statement string) {
 
 func (r restorable) open() *postgres.Store {
 	r.t.Helper()
-	s, err := postgres.Open(r.t.Context(), postgres.Config{URL: r.url, MaxTTL: time.Minute, MaxPause: time.Minute, MemoryPath: r.markerPath})
+	s, err := postgres.Open(r.t.Context(), postgres.Config{URL: r.url, MaxTTL: time.Minute, MaxPause: time.Minute, MarkerPath: r.markerPath})
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { s.Close() })
 	return s
 }
 
 // start is one process that registers.
-func (r restorable) start(id string) (*postgres.Store, store.Standing) {
+func (r restorable) start(id string) (*postgres.Store, store.ReplicaStatus) {
 	r.t.Helper()
 	s := r.open()
-	st, err := s.Enlist(r.t.Context(), store.Incarnation{ID: id, Live: time.Minute})
+	st, err := s.RegisterReplica(r.t.Context(), store.Incarnation{ID: id, Live: time.Minute})
 	require.NoError(r.t, err)
 	return s, st
 }
@@ -79,9 +79,9 @@ func TestFC97_ARunningReplicaGrantsNothingOnAnOlderCopy(t *testing.T) {
 	require.True(t, st.Behind)
 	require.False(t, st.Missing)
 
-	again, err := s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Witness: st.Generation, Used: st.Generation})
+	again, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Witness: st.Generation, Used: st.Generation})
 	require.NoError(t, err)
-	require.True(t, again.Cut)
+	require.True(t, again.MayHaveLostData)
 	require.NoError(t, r.grant(s))
 	r.sql(`DELETE FROM incarnation`)
 	require.ErrorIs(t, r.grant(s), store.ErrBehind)
@@ -115,9 +115,9 @@ func TestI2_ARunningReplicaNoticesThatItsGenerationWasIssuedAgain(t *testing.T) 
 	s, used := r.start("I1")
 	r.sql(`UPDATE incarnation SET id = 'I2'`)
 	r.sql(`UPDATE authority SET cut_at = clock_timestamp()`)
-	st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Used: used.Generation})
+	st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Used: used.Generation})
 	require.NoError(t, err)
-	require.True(t, st.Cut)
+	require.True(t, st.MayHaveLostData)
 	require.Greater(t, st.Generation, used.Generation)
 }
 
@@ -181,19 +181,19 @@ func TestFC97_AStartComparesTheDatabaseWithTheOutsideMemory(t *testing.T) {
 			r := newRestorable(t)
 			s, first := r.start("I1")
 			require.Empty(t, first.Doubt, "a new database")
-			require.False(t, first.Cut)
+			require.False(t, first.MayHaveLostData)
 			require.NoError(t, r.grant(s))
 			require.NoError(t, s.Close())
 
 			c.restore(r)
 			_, st := r.start("I3")
-			require.Equal(t, c.cut, st.Cut)
+			require.Equal(t, c.cut, st.MayHaveLostData)
 			if c.doubt == "" {
 				require.Empty(t, st.Doubt)
 			} else {
 				require.Contains(t, st.Doubt, c.doubt)
 			}
-			require.Equal(t, c.cut || c.doubt != "", st.Now.Equal(st.CutAt), "who starts next waits too")
+			require.Equal(t, c.cut || c.doubt != "", st.Now.Equal(st.DataLossAt), "who starts next waits too")
 			require.Equal(t, c.cut || c.doubt != "", st.Pausing)
 			if c.cut {
 				require.Greater(t, st.Generation, first.Generation)
@@ -217,11 +217,11 @@ func TestAStoreWorksWithoutItsOutsideMemory(t *testing.T) {
 	r := newRestorable(t)
 	r.markerPath = "/dev/null/postgres.json"
 	s, st := r.start("I1")
-	require.Error(t, st.Memory)
+	require.Error(t, st.MarkerErr)
 	require.NoError(t, r.grant(s))
 	st, err := s.Renew(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
-	require.ErrorContains(t, st.Memory, r.markerPath[:9])
+	require.ErrorContains(t, st.MarkerErr, r.markerPath[:9])
 }
 
 // A wrong memory_path must not cost anybody a file.
@@ -231,11 +231,11 @@ func TestAFileThatIsNoOutsideMemoryIsLeftAlone(t *testing.T) {
 	r.markerPath = filepath.Join(t.TempDir(), "sidecar.yaml")
 	require.NoError(t, os.WriteFile(r.markerPath, []byte("node: n1\n"), 0o600))
 	s, st := r.start("I1")
-	require.ErrorContains(t, st.Memory, r.markerPath+" is not a restore marker file")
+	require.ErrorContains(t, st.MarkerErr, r.markerPath+" is not a restore marker file")
 	require.NoError(t, r.grant(s))
 	st, err := s.Renew(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
-	require.Error(t, st.Memory)
+	require.Error(t, st.MarkerErr)
 	kept, err := os.ReadFile(r.markerPath)
 	require.NoError(t, err)
 	require.Equal(t, "node: n1\n", string(kept))
@@ -266,13 +266,13 @@ func TestFC97_ADoubtHidesNoCutFromTheNextReplica(t *testing.T) {
 	r.sql(`DELETE FROM incarnation`)
 	r.markerPath = ""
 	_, st := r.start("I2")
-	require.False(t, st.Cut)
+	require.False(t, st.MayHaveLostData)
 	require.NotEmpty(t, st.Doubt)
 
 	require.ErrorIs(t, r.grant(running), store.ErrBehind)
-	again, err := running.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Witness: before.Generation, Used: before.Generation})
+	again, err := running.RegisterReplica(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Witness: before.Generation, Used: before.Generation})
 	require.NoError(t, err)
-	require.True(t, again.Cut)
+	require.True(t, again.MayHaveLostData)
 }
 
 // A planned switchover may lose the last renewals, and no grant.
@@ -289,14 +289,14 @@ func TestAPlannedSwitchoverThatLosesRenewalsIsNoCut(t *testing.T) {
 	r.sql(`UPDATE incarnation SET commits = commits - 1`)
 	r.sql(`UPDATE authority SET timeline = '00000000'`)
 	for id, s := range map[string]store.Store{"I1": first, "I2": second} {
-		st, err := s.Enlist(t.Context(), store.Incarnation{ID: id, Live: time.Minute, Used: before.Generation})
+		st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: id, Live: time.Minute, Used: before.Generation})
 		require.NoError(t, err)
-		require.False(t, st.Cut, id)
+		require.False(t, st.MayHaveLostData, id)
 		require.NoError(t, r.grant(s))
 	}
 	require.NoError(t, second.Close())
 	_, st := r.start("I3")
-	require.False(t, st.Cut, "nor at a start")
+	require.False(t, st.MayHaveLostData, "nor at a start")
 
 	r.sql(`UPDATE incarnation SET commits = commits - 1`)
 	require.ErrorIs(t, r.grant(first), store.ErrBehind, "a later restore is noticed")

@@ -27,7 +27,7 @@ type replicaState struct {
 	path string // of the restore marker; empty: there is none
 
 	mu      sync.Mutex
-	record  restorecheck.Record // Replica is empty before Enlist
+	record  restorecheck.Record // Replica is empty before RegisterReplica
 	foreign error               // the file is not a restore marker, so it must not be replaced
 	writing sync.Mutex
 	inPlace overwrite.Writer
@@ -49,7 +49,7 @@ func (o *replicaState) loadLastMarker() (r restoreMarker, first bool, problem er
 		return r, true, nil
 	}
 	if err == nil {
-		if foreign := store.CheckMemory(o.path, text); foreign != nil {
+		if foreign := store.CheckMarker(o.path, text); foreign != nil {
 			o.foreign = foreign
 			return r, true, nil // saveMarker reports it
 		}
@@ -68,7 +68,7 @@ type replicaRow struct {
 }
 
 // currentRow returns the row of this process with its acknowledged commits, or the zero value
-// before Enlist.
+// before RegisterReplica.
 func (o *replicaState) currentRow() replicaRow {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -100,7 +100,7 @@ func (o *replicaState) recordRegistration(r restorecheck.Record) error {
 }
 
 // recordRenewal writes the progress of the database to the restore marker.
-func (o *replicaState) recordRenewal(st store.Standing) error {
+func (o *replicaState) recordRenewal(st store.ReplicaStatus) error {
 	o.mu.Lock()
 	o.record.Generation = st.Generation
 	o.record.At = st.Now
@@ -191,7 +191,7 @@ func (o *replicaState) isSuccessorOf(k restoreMarker) bool {
 // findEndedPredecessor returns the replica that the restore marker names, or "" if that may still run.
 func (o *replicaState) findEndedPredecessor() string {
 	o.tryLockMarker()
-	last, _, _ := o.loadLastMarker() // Enlist reports a problem
+	last, _, _ := o.loadLastMarker() // RegisterReplica reports a problem
 	if !o.isSuccessorOf(last) {
 		return ""
 	}
@@ -208,7 +208,7 @@ const authorityQuery = `SELECT id, generation FROM authority`
 
 // CheckAuthority fails with *restorecheck.ForeignStoreError if the restore marker is of another authority.
 func (s *Store) CheckAuthority(ctx context.Context) error {
-	last, _, _ := s.self.loadLastMarker() // Enlist reports a problem
+	last, _, _ := s.self.loadLastMarker() // RegisterReplica reports a problem
 	return s.compareAuthority(last.Authority, s.pool.QueryRow(ctx, authorityQuery))
 }
 
@@ -224,10 +224,10 @@ func (s *Store) compareAuthority(expected string, row pgx.Row) error {
 
 // nameMarker adds the path of the restore marker to a refusal of the store.
 func (s *Store) nameMarker(err error) error {
-	if err == nil || s.cfg.MemoryPath == "" {
+	if err == nil || s.cfg.MarkerPath == "" {
 		return err
 	}
-	return fmt.Errorf("restore marker file %s: %w", s.cfg.MemoryPath, err)
+	return fmt.Errorf("restore marker file %s: %w", s.cfg.MarkerPath, err)
 }
 
 // prepareConnection rejects a connection of a registered replica to another authority's database. Most
@@ -259,7 +259,7 @@ func (s *Store) disconnectIfForeign(err error) error {
 	return s.nameMarker(err)
 }
 
-// registeredAuthority returns "" before Enlist.
+// registeredAuthority returns "" before RegisterReplica.
 func (o *replicaState) registeredAuthority() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()

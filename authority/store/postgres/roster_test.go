@@ -23,7 +23,7 @@ func TestFC97_OnlyAMemberIsServedByTheDatabase(t *testing.T) {
 	for _, outside := range []store.Membership{store.Joining, store.Retired} {
 		r, ctx := newCacheFixture(t), t.Context()
 		r.run(r.s, store.Batch{}, noChanges)
-		require.True(t, r.run(r.s, store.Batch{}, noChanges).Remembered)
+		require.True(t, r.run(r.s, store.Batch{}, noChanges).IsFromCache)
 		r.changeOwnRow(func(row *store.ReplicaRow) { row.Membership = outside })
 
 		_, err := r.try(r.s, store.Batch{}, r.grant)
@@ -35,7 +35,7 @@ func TestFC97_OnlyAMemberIsServedByTheDatabase(t *testing.T) {
 		st, err := r.s.Renew(ctx, store.Incarnation{ID: "replica"})
 		require.NoError(t, err)
 		require.True(t, st.Behind)
-		_, err = r.s.Enlist(ctx, store.Incarnation{ID: "replica", Live: time.Minute, Joins: true})
+		_, err = r.s.RegisterReplica(ctx, store.Incarnation{ID: "replica", Live: time.Minute, Joins: true})
 		require.NoError(t, err)
 
 		r.changeOwnRow(func(row *store.ReplicaRow) {
@@ -62,7 +62,7 @@ func TestACommitHasItsNumberInTheRosterAndACheckInEndsWithItsGeneration(t *testi
 	require.Equal(t, number, roster.Acknowledged)
 	require.Equal(t, []store.ReplicaRow{{ID: "replica", Joins: 2, Commits: number, CheckIn: "{}", RenewedAt: roster.Replicas[0].RenewedAt}}, roster.Replicas)
 
-	_, err = r.s.Enlist(ctx, store.Incarnation{ID: "replica", Live: time.Minute})
+	_, err = r.s.RegisterReplica(ctx, store.Incarnation{ID: "replica", Live: time.Minute})
 	require.NoError(t, err)
 	roster, err = r.s.ReadRoster(ctx)
 	require.NoError(t, err)

@@ -28,7 +28,7 @@ func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	var times []time.Time
 	rows, _ := s.pool.Query(ctx, sitesQuery, mine.replica, mine.commits) // its error is that of the rows
 	_, err := pgx.CollectOneRow(rows, func(row pgx.CollectableRow) (bool, error) {
-		return true, scanStatusInto(decoder{row}, &r.Standing, &r.CutAt, &r.Pausing, &body, &sites, &times, &r.Behind)
+		return true, scanStatusInto(decoder{row}, &r.ReplicaStatus, &r.DataLossAt, &r.Pausing, &body, &sites, &times, &r.Behind)
 	})
 	switch {
 	case err != nil:

@@ -185,7 +185,7 @@ func (s *Store) lockAndLoad(ctx context.Context, conn *pgxpool.Conn, b store.Bat
 		return snapshot{}, store.ErrBehind
 	}
 	mine.commits = c.commits
-	copyStatusTo(&l.Loaded, c.Standing)
+	copyStatusTo(&l.Loaded, c.ReplicaStatus)
 	s.hadWaiters.Store(l.Queued())
 	if err := s.runSecondLoadPipeline(ctx, conn, l); err != nil {
 		return snapshot{}, err

@@ -62,7 +62,7 @@ func (s *Store) queueWrites(p *pgx.Batch, b store.Batch, l store.Loaded, c store
 	p.Queue(s.sql.write, writeArgs(l, c)...)
 	queueResultWrites(p, b.Commands, c.Results)
 	queueEvidenceWrites(p, c.Evidence)
-	queueReservationWrites(p, c.Promises)
+	queueReservationWrites(p, c.Reservations)
 	queueKeyWrites(p, b.Keys, c.Keys)
 }
 
@@ -97,7 +97,7 @@ func changedScopeRecords(l store.Loaded, c store.Changes) []lease.Record {
 		add(c.Leases[i].Scope)
 	}
 	for i := range c.Waiters {
-		for _, a := range c.Waiters[i].Asks {
+		for _, a := range c.Waiters[i].ScopeRequests {
 			add(a.Scope)
 		}
 	}

@@ -21,11 +21,11 @@ func Kept(inc store.Incarnation) time.Duration { return max(store.IncarnationKep
 
 // Found is what a database holds when a replica starts.
 type Found struct {
-	store.Standing // Now, Generation, Identity, CutAt, Pausing, ReclaimsIn, and whether a switchover is prepared
-	Authority      string
-	Stored         store.Identity // at the last start
-	UnsureAt       time.Time      // when a replica started with a doubt
-	Silence        store.Silence  // without LostAt, Pausing and Outside
+	store.ReplicaStatus // Now, Generation, Identity, DataLossAt, Pausing, ReclaimsIn, and whether a switchover is prepared
+	Authority           string
+	Stored              store.Identity // at the last start
+	UnsureAt            time.Time      // when a replica started with a doubt
+	Silence             store.Silence  // without LostAt, Pausing and Outside
 
 	Others  int        // live replicas beside this one
 	Commits *int64     // of the replica that the restore marker names; nil: its row is gone
@@ -37,13 +37,13 @@ func (f Found) wasUsed() bool { return f.Stored.System != "" }
 
 // Decision is what the store returns, and what it writes.
 type Decision struct {
-	Standing store.Standing
-	Why      string // what shows the data loss, for operators
+	Status store.ReplicaStatus
+	Why    string // what shows the data loss, for operators
 	// Authority is the id that the database must have. See ChooseAuthority.
 	Authority string
 
-	// The store keeps both times. Standing.CutAt is the later one.
-	CutAt, UnsureAt time.Time
+	// The store keeps both times. ReplicaStatus.DataLossAt is the later one.
+	DataLossAt, UnsureAt time.Time
 }
 
 // Decide raises the generation when data may have been lost, and at every start that sees no other
@@ -71,25 +71,25 @@ func decideGeneration(f Found, inc store.Incarnation, last Record, first bool) (
 	if inc.Doubt != "" {
 		c.doubt, f.Others = inc.Doubt, 0
 	}
-	st, d := f.Standing, Decision{CutAt: f.CutAt, UnsureAt: f.UnsureAt}
+	st, d := f.ReplicaStatus, Decision{DataLossAt: f.DataLossAt, UnsureAt: f.UnsureAt}
 	st.Now = st.Now.UTC()
 	announced := st.Switchover && f.Stored.System == st.Identity.System && f.Stored.Timeline != st.Identity.Timeline
 	isSuspected, isDataLoss := f.detectDataLoss(inc, c, announced)
-	st.Cut = isDataLoss
+	st.MayHaveLostData = isDataLoss
 	st.Failover = isDataLoss && f.isFailover(inc, c)
-	st.Longest = f.silenceWithMarker(last).Longest(inc, st.Now, st.Cut || c.doubt != "")
+	st.Longest = f.silenceWithMarker(last).Longest(inc, st.Now, st.MayHaveLostData || c.doubt != "")
 	switch {
-	case st.Cut:
-		d.CutAt, d.Why = st.Now, f.dataLossReason(inc, c)
+	case st.MayHaveLostData:
+		d.DataLossAt, d.Why = st.Now, f.dataLossReason(inc, c)
 	case c.doubt != "" && f.Others == 0:
 		d.UnsureAt, st.Doubt = st.Now, c.doubt // this replica waits, and each that starts meanwhile
 	}
-	st.Switchover, st.CutAt = announced, laterOf(d.CutAt, d.UnsureAt)
-	st.Verified, st.Predecessor = c.doubt == "" && !st.Cut, last.Replica
-	st.Pausing = st.Pausing || st.Cut || st.Doubt != ""
+	st.Switchover, st.DataLossAt = announced, laterOf(d.DataLossAt, d.UnsureAt)
+	st.Verified, st.Predecessor = c.doubt == "" && !st.MayHaveLostData, last.Replica
+	st.Pausing = st.Pausing || st.MayHaveLostData || st.Doubt != ""
 	if f.Others == 0 || isSuspected {
 		seen := max(inc.Witness, inc.Used, c.former)
-		isLossyFailover := st.Cut && f.Stored.Timeline != st.Identity.Timeline
+		isLossyFailover := st.MayHaveLostData && f.Stored.Timeline != st.Identity.Timeline
 		if isLossyFailover && inc.Joins && st.Domains == "" {
 			seen = max(seen, st.Generation) + unseenRaises
 		}
@@ -99,8 +99,8 @@ func decideGeneration(f Found, inc store.Incarnation, last Record, first bool) (
 		}
 		st.Generation, st.Raised = raised, true
 	}
-	d.Standing = st
-	d.Standing.ReclaimsIn = f.nextReclaimsIn(inc, st)
+	d.Status = st
+	d.Status.ReclaimsIn = f.nextReclaimsIn(inc, st)
 	return d, nil
 }
 
@@ -131,8 +131,8 @@ func (f Found) isFailover(inc store.Incarnation, c markerComparison) bool {
 
 // nextReclaimsIn allows no reclaims during the pause after an earlier data loss that has allowed none. A node
 // may not have heard of that one yet.
-func (f Found) nextReclaimsIn(inc store.Incarnation, st store.Standing) epoch.Generation {
-	isLossInSameSystem := st.Cut && f.Stored.System == st.Identity.System
+func (f Found) nextReclaimsIn(inc store.Incarnation, st store.ReplicaStatus) epoch.Generation {
+	isLossInSameSystem := st.MayHaveLostData && f.Stored.System == st.Identity.System
 	isPausedWithoutReclaims := f.Pausing && f.ReclaimsIn != f.Generation
 	if isLossInSameSystem && inc.MayReclaim && !isPausedWithoutReclaims {
 		return st.Generation
@@ -142,7 +142,7 @@ func (f Found) nextReclaimsIn(inc store.Incarnation, st store.Standing) epoch.Ge
 
 func (f Found) silenceWithMarker(last Record) store.Silence {
 	s := f.Silence
-	s.LostAt, s.Pausing = laterOf(f.CutAt, f.UnsureAt), f.Pausing
+	s.LostAt, s.Pausing = laterOf(f.DataLossAt, f.UnsureAt), f.Pausing
 	if last.Authority == f.Authority {
 		s.Outside = last.Longest
 	}

@@ -24,10 +24,10 @@ func startOnNewTimeline() registration {
 	now := time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 	return registration{
 		found: restorecheck.Found{
-			Standing:  store.Standing{Now: now, Generation: 7, Identity: store.Identity{System: "s", Timeline: "2"}},
-			Authority: "a",
-			Stored:    store.Identity{System: "s", Timeline: "1"},
-			Commits:   new(int64(100)),
+			ReplicaStatus: store.ReplicaStatus{Now: now, Generation: 7, Identity: store.Identity{System: "s", Timeline: "2"}},
+			Authority:     "a",
+			Stored:        store.Identity{System: "s", Timeline: "1"},
+			Commits:       new(int64(100)),
 		},
 		inc:     store.Incarnation{ID: "new", Live: 10 * time.Second},
 		marker:  restorecheck.Record{Authority: "a", Replica: "old", Commits: 100, Generation: 7, At: now.Add(-time.Minute)},
@@ -62,7 +62,7 @@ func TestDecide_TellsAFailoverFromARestore(t *testing.T) {
 		tc.change(&r)
 		d, err := restorecheck.Decide(r.found, r.inc, r.marker, r.isFirst)
 		require.NoError(t, err, name)
-		require.True(t, d.Standing.Cut, name)
-		require.Equal(t, tc.needsOperator, store.NewDataLoss(r.inc, d.Standing, time.Time{}).NeedsOperator, name)
+		require.True(t, d.Status.MayHaveLostData, name)
+		require.Equal(t, tc.needsOperator, store.NewDataLoss(r.inc, d.Status, time.Time{}).NeedsOperator, name)
 	}
 }

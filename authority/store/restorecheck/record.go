@@ -41,7 +41,7 @@ func (r Record) compareWithDatabase(f Found, live time.Duration) markerCompariso
 		c.older = fmt.Sprintf("generation %d was in force, the database has %d", r.Generation, f.Generation)
 	case f.Commits != nil && *f.Commits < r.Commits:
 		c.older = fmt.Sprintf("a replica had made %d commits, the database has %d of them", r.Commits, *f.Commits)
-	case f.Commits == nil && f.CutAt.Before(r.At) && r.isTooRecentToPrune(f):
+	case f.Commits == nil && f.DataLossAt.Before(r.At) && r.isTooRecentToPrune(f):
 		c.older = "the database does not know a replica that has worked with it"
 	case r.isGenerationReissued(f):
 		c.older = fmt.Sprintf("generation %d was in force before, and the database has reached it again", r.Generation)

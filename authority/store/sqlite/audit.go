@@ -14,7 +14,7 @@ const lineColumns = sqlread.AuditColumns + `, seq`
 
 // isDecision is the predicate of the index audit_decisions. SQLite uses a partial index for a query
 // that repeats its predicate (https://www.sqlite.org/partialindex.html).
-const isDecision = `(substr(actor, 1, 7) = '` + store.PersonPrefix + `' OR action = '` + auditaction.FreezeOverridden + `'
+const isDecision = `(substr(actor, 1, 7) = '` + store.OperatorPrefix + `' OR action = '` + auditaction.FreezeOverridden + `'
 	OR (action = '` + auditaction.ScopeReopened + `' AND instr(actor, '` + auditaction.ActorOnNode + `') > 0))`
 
 // auditSearch is the end of a query from its FROM on, with its arguments.
@@ -31,7 +31,7 @@ func (q *auditSearch) addCondition(condition string, args ...any) {
 // statistics by which SQLite could choose.
 func newAuditSearch(f store.AuditFilter) *auditSearch {
 	q := &auditSearch{from: ` FROM audit INDEXED BY audit_at WHERE true`}
-	if f.OfPeople() {
+	if f.IsOfOperators() {
 		q.from = ` FROM audit INDEXED BY audit_decisions WHERE ` + isDecision
 	} else if f.BySeq() {
 		q.from = ` FROM audit INDEXED BY audit_scope WHERE true`

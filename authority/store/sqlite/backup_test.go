@@ -16,7 +16,7 @@ func TestBackup_CopiesAStoreInUseAndItsRestoreIsNoticed(t *testing.T) {
 	cfg, file := config(t), filepath.Join(t.TempDir(), "backup #1.db")
 	s, err := sqlitetest.Open(t.Context(), cfg)
 	require.NoError(t, err)
-	_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
+	_, err = s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
 	copied, err := raise(t.Context(), s)
 	require.NoError(t, err)
@@ -40,9 +40,9 @@ func TestBackup_CopiesAStoreInUseAndItsRestoreIsNoticed(t *testing.T) {
 	next, err := raise(t.Context(), s)
 	require.NoError(t, err)
 	require.Equal(t, copied+1, next, "the copy has all that was committed before it")
-	st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I2"})
+	st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I2"})
 	require.NoError(t, err)
-	require.True(t, st.Cut)
+	require.True(t, st.MayHaveLostData)
 }
 
 func TestBackup_ReplacesNothingAfterAFailure(t *testing.T) {

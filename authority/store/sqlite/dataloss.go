@@ -29,12 +29,12 @@ func updateDataLoss(ctx context.Context, tx writeTx, d lease.DataLoss) error {
 
 // applyDataLoss writes the changes that a data loss makes to leases, sessions and the scopes that are not
 // idle. st has the data loss before this one.
-func (s *Store) applyDataLoss(ctx context.Context, tx writeTx, st store.Standing, inc store.Incarnation, why string) (*lease.DataLoss, error) {
+func (s *Store) applyDataLoss(ctx context.Context, tx writeTx, st store.ReplicaStatus, inc store.Incarnation, why string) (*lease.DataLoss, error) {
 	l, err := loadForDataLoss(ctx, tx, st)
 	if err != nil {
 		return nil, err
 	}
-	since := store.EarliestOpenLoss(st.DataLoss, l.OpenCut())
+	since := store.EarliestOpenLoss(st.DataLoss, l.OpenDataLoss())
 	var changes store.Changes
 	if inc.Forget != nil {
 		if changes, err = inc.Forget(l, why); err != nil {
@@ -65,7 +65,7 @@ func (s *Store) applyDataLoss(ctx context.Context, tx writeTx, st store.Standing
 const busyScopes = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id IN (` + sqlread.BusyScopeIDsQuery + `)`
 
 // loadForDataLoss loads the scopes that are not idle, with their holders.
-func loadForDataLoss(ctx context.Context, tx writeTx, st store.Standing) (store.Loaded, error) {
+func loadForDataLoss(ctx context.Context, tx writeTx, st store.ReplicaStatus) (store.Loaded, error) {
 	l := store.Loaded{
 		Now:        st.Now,
 		Generation: st.Generation,

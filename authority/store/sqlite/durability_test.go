@@ -43,11 +43,11 @@ func TestMain(m *testing.M) {
 // writeForEver raises one scope's epoch and prints what was acknowledged.
 func writeForEver() error {
 	ctx := context.Background()
-	s, err := sqlite.Open(ctx, sqlite.Config{Path: os.Getenv(childPath), MemoryPath: os.Getenv(childMarker), Clock: clock.System(), MaxTTL: time.Minute})
+	s, err := sqlite.Open(ctx, sqlite.Config{Path: os.Getenv(childPath), MarkerPath: os.Getenv(childMarker), Clock: clock.System(), MaxTTL: time.Minute})
 	if err != nil {
 		return err
 	}
-	if _, err := s.Enlist(ctx, store.Incarnation{ID: "child", Live: time.Second}); err != nil {
+	if _, err := s.RegisterReplica(ctx, store.Incarnation{ID: "child", Live: time.Second}); err != nil {
 		return err
 	}
 	for {
@@ -93,7 +93,7 @@ func TestI11_NothingAcknowledgedIsLostByKill9(t *testing.T) {
 			last = e
 		}
 		total += len(acknowledged)
-		s, err := sqlite.Open(t.Context(), sqlite.Config{Path: path, MemoryPath: marker, Clock: clock.System(), MaxTTL: time.Minute})
+		s, err := sqlite.Open(t.Context(), sqlite.Config{Path: path, MarkerPath: marker, Clock: clock.System(), MaxTTL: time.Minute})
 		require.NoError(t, err)
 		sc, err := scope.Parse("acme/environment:prod")
 		require.NoError(t, err)
@@ -140,7 +140,7 @@ func TestFC99_AFileThatWasPutBackIsNoticed(t *testing.T) {
 	cfg := config(t)
 	s, err := sqlitetest.Open(t.Context(), cfg)
 	require.NoError(t, err)
-	first, err := s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
+	first, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
 	_, err = raise(t.Context(), s)
 	require.NoError(t, err)
@@ -150,7 +150,7 @@ func TestFC99_AFileThatWasPutBackIsNoticed(t *testing.T) {
 
 	s, err = sqlite.Open(t.Context(), cfg)
 	require.NoError(t, err)
-	second, err := s.Enlist(t.Context(), store.Incarnation{ID: "I2"})
+	second, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I2"})
 	require.NoError(t, err)
 	require.Greater(t, second.Generation, first.Generation)
 	lost, err := raise(t.Context(), s)
@@ -165,7 +165,7 @@ func TestFC99_AFileThatWasPutBackIsNoticed(t *testing.T) {
 		require.NoError(t, os.WriteFile(cfg.Path, old, 0o600))
 		s, err = sqlite.Open(t.Context(), cfg)
 		require.NoError(t, err)
-		st, err := s.Enlist(t.Context(), store.Incarnation{ID: fmt.Sprintf("I%d", 3+i)})
+		st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: fmt.Sprintf("I%d", 3+i)})
 		require.NoError(t, err)
 		require.Greater(t, st.Generation, second.Generation)
 		e, err := raise(t.Context(), s)
@@ -185,7 +185,7 @@ func TestASecondProcessIsRefusedClearly(t *testing.T) {
 	require.NoError(t, err)
 	defer s.Close()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), childPath+"="+cfg.Path, childMarker+"="+cfg.MemoryPath)
+	cmd.Env = append(os.Environ(), childPath+"="+cfg.Path, childMarker+"="+cfg.MarkerPath)
 	out, err := cmd.CombinedOutput()
 	require.Error(t, err)
 	require.Contains(t, string(out), "in use by another process")
@@ -195,8 +195,8 @@ func TestASecondProcessIsRefusedClearly(t *testing.T) {
 func TestConfigNamesTheValue(t *testing.T) {
 	t.Parallel()
 	cfg := config(t)
-	cfg.MemoryPath = filepath.Join(filepath.Dir(cfg.Path), "memory.json")
+	cfg.MarkerPath = filepath.Join(filepath.Dir(cfg.Path), "memory.json")
 	_, err := sqlite.Open(t.Context(), cfg)
-	require.ErrorContains(t, err, cfg.MemoryPath)
+	require.ErrorContains(t, err, cfg.MarkerPath)
 	require.ErrorContains(t, err, "another directory")
 }

@@ -19,11 +19,11 @@ import (
 // openStore opens the store at the paths of the documentation below dir and uses it once.
 func openStore(t *testing.T, dir string) sqlite.Config {
 	t.Helper()
-	cfg := sqlite.Config{Path: dir + "/lib/store/authority.db", MemoryPath: dir + "/lib/memory/outside.db", Clock: clock.System(), MaxTTL: time.Minute}
+	cfg := sqlite.Config{Path: dir + "/lib/store/authority.db", MarkerPath: dir + "/lib/memory/outside.db", Clock: clock.System(), MaxTTL: time.Minute}
 	s, err := sqlite.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
-	_, err = s.Enlist(t.Context(), store.Incarnation{ID: "one", Live: time.Second})
+	_, err = s.RegisterReplica(t.Context(), store.Incarnation{ID: "one", Live: time.Second})
 	require.NoError(t, err)
 	return cfg
 }
@@ -47,7 +47,7 @@ func TestTheFirstStartMakesPrivateFoldersAndFiles(t *testing.T) {
 func TestAMissingFolderOfTheOutsideMemoryIsNotMadeAgain(t *testing.T) {
 	t.Parallel()
 	cfg := openStore(t, t.TempDir())
-	marker := filepath.Dir(cfg.MemoryPath)
+	marker := filepath.Dir(cfg.MarkerPath)
 	require.NoError(t, os.Rename(marker, marker+"-away"))
 	other := cfg
 	other.Path = filepath.Join(t.TempDir(), "copy.db")
@@ -57,7 +57,7 @@ func TestAMissingFolderOfTheOutsideMemoryIsNotMadeAgain(t *testing.T) {
 	s, err := sqlite.Open(t.Context(), other)
 	require.NoError(t, err)
 	defer s.Close()
-	_, err = s.Enlist(t.Context(), store.Incarnation{ID: "two", Live: time.Second})
+	_, err = s.RegisterReplica(t.Context(), store.Incarnation{ID: "two", Live: time.Second})
 	require.ErrorContains(t, err, marker)
 	require.NoDirExists(t, marker)
 }

@@ -36,14 +36,14 @@ const (
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
 	err := inSnapshot(ctx, s.read, func(tx *sql.Tx) error {
-		err := decoder{tx.QueryRowContext(ctx, `SELECT generation, cut_at FROM authority`)}.Decode(&v.Generation, &v.CutAt)
+		err := decoder{tx.QueryRowContext(ctx, `SELECT generation, cut_at FROM authority`)}.Decode(&v.Generation, &v.DataLossAt)
 		v.Now = s.now()
 		r := &snapshotReader{ctx: ctx, tx: tx, err: translateError(err)}
 		appendQueryRows(r, &v.Leases, sqlread.NewLeaseScanner(), surveyLeases, limit)
 		appendQueryRows(r, &v.Unsettled, sqlread.ScanLease, surveyUnsettled, limit)
 		appendQueryRows(r, &v.Calls, sqlread.ScanEvidence, surveyCalls, limit)
 		appendQueryRows(r, &v.Waiters, sqlread.ScanWaiter, surveyWaiters, limit)
-		appendQueryRows(r, &v.Promises, sqlread.ScanReservation, surveyReservations, limit)
+		appendQueryRows(r, &v.Reservations, sqlread.ScanReservation, surveyReservations, limit)
 		appendQueryRows(r, &v.Sessions, sqlread.NewSessionScanner(), surveySessions, limit)
 		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, namedSessions, toJSON(v.MissingSessions()))
 		appendQueryRows(r, &v.Nodes, sqlread.ScanNode, namedNodes, toJSON(v.NodeKeys()))
@@ -120,7 +120,7 @@ func (s *Store) Database(ctx context.Context) (store.Database, error) {
 		d.LogBytes = log.Size()
 	}
 	data, dataErr := statDisk(filepath.Dir(s.cfg.Path))
-	outside, outsideErr := statDisk(filepath.Dir(s.cfg.MemoryPath))
+	outside, outsideErr := statDisk(filepath.Dir(s.cfg.MarkerPath))
 	d.Disks = []store.Disk{data, outside}
 	return d, errors.Join(dataErr, outsideErr)
 }

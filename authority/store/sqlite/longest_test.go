@@ -19,7 +19,7 @@ func TestTheLongestSilenceIsAddedToAFileOfBefore(t *testing.T) {
 	cfg := config(t) // not parallel, as TestFC99_AFileThatWasPutBackIsNoticed
 	s, err := sqlitetest.Open(t.Context(), cfg)
 	require.NoError(t, err)
-	_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
+	_, err = s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
 	require.NoError(t, s.Close())
 	db, err := sql.Open("sqlite", cfg.Path)
@@ -36,17 +36,17 @@ func TestTheLongestSilenceIsAddedToAFileOfBefore(t *testing.T) {
 		require.NoError(t, err, statement)
 	}
 	require.NoError(t, db.Close())
-	text, err := os.ReadFile(cfg.MemoryPath)
+	text, err := os.ReadFile(cfg.MarkerPath)
 	require.NoError(t, err)
 	before := strings.Replace(string(text), `,"longest":0`, "", 1)
 	require.NotEqual(t, string(text), before)
-	require.NoError(t, os.WriteFile(cfg.MemoryPath, []byte(before), 0o600))
+	require.NoError(t, os.WriteFile(cfg.MarkerPath, []byte(before), 0o600))
 
 	s, err = sqlitetest.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	defer s.Close()
-	st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I2", MaxTTL: time.Minute, LockDelay: time.Second})
+	st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I2", MaxTTL: time.Minute, LockDelay: time.Second})
 	require.NoError(t, err)
-	require.False(t, st.Cut)
+	require.False(t, st.MayHaveLostData)
 	require.Equal(t, 20*time.Minute+time.Second, st.Longest)
 }

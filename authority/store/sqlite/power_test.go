@@ -17,10 +17,10 @@ import (
 func TestAPowerLossLeavesTheOutsideMemory(t *testing.T) {
 	disk := disktest.New(t) // not parallel, as TestFC99_AFileThatWasPutBackIsNoticed
 	cfg := config(t)
-	cfg.MemoryPath = filepath.Join(disk.Root, "memory.json")
+	cfg.MarkerPath = filepath.Join(disk.Root, "memory.json")
 	s, err := sqlite.Open(t.Context(), cfg)
 	require.NoError(t, err)
-	_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
+	_, err = s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
 	_, err = s.Renew(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
@@ -30,7 +30,7 @@ func TestAPowerLossLeavesTheOutsideMemory(t *testing.T) {
 	s, err = sqlite.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	defer s.Close()
-	st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I2"})
+	st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I2"})
 	require.NoError(t, err)
-	require.False(t, st.Cut, "the memory is as new as the file")
+	require.False(t, st.MayHaveLostData, "the memory is as new as the file")
 }

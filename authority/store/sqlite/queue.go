@@ -83,10 +83,10 @@ func (s *Store) loadQueue(ctx context.Context, tx querier, b store.Batch, id sco
 	if slices.ContainsFunc(b.Whole, func(s scope.Scope) bool { return s.ID() == id }) { // the overdue ones are part of it
 		return put(false, wholeQueue, id[:])
 	}
-	if err := put(false, queueHeads, id[:], string(store.PlaceNext), store.Heads); err != nil {
+	if err := put(false, queueHeads, id[:], string(store.SectionNext), store.Heads); err != nil {
 		return err
 	}
-	if err := put(false, queueHeads, id[:], string(store.PlaceParked), store.Heads); err != nil || !b.Overdue {
+	if err := put(false, queueHeads, id[:], string(store.SectionParked), store.Heads); err != nil || !b.Overdue {
 		return err
 	}
 	return put(true, overdueWaiters, sql.Named("scope", id[:]), sql.Named("now", toMicros(s.now())),
@@ -107,16 +107,16 @@ func loadDeadlockCandidates(ctx context.Context, tx querier, b store.Batch, l *s
 		return nil
 	}
 	var err error
-	if l.Ring, l.Kin, err = queryDeadlockCandidates(ctx, tx); err != nil {
+	if l.Ring, l.LineageLeases, err = queryDeadlockCandidates(ctx, tx); err != nil {
 		return err
 	}
-	known := make(map[string]bool, len(l.Kin))
-	for _, k := range l.Kin {
+	known := make(map[string]bool, len(l.LineageLeases))
+	for _, k := range l.LineageLeases {
 		known[k.ID] = true
 	}
 	for _, k := range own {
 		if !known[k.ID] {
-			l.Kin = append(l.Kin, k)
+			l.LineageLeases = append(l.LineageLeases, k)
 		}
 	}
 	return nil
@@ -171,7 +171,7 @@ func putWaiter(ctx context.Context, tx writeTx, w waitqueue.Waiter, known bool) 
 		if err != nil {
 			return err
 		}
-		id, place := sc.ID(), string(store.PlaceOf(w, sc))
+		id, place := sc.ID(), string(store.SectionOf(w, sc))
 		if known {
 			_, err = tx.ExecContext(ctx, updatePlace, place, w.ID, id[:], toMicros(w.OrderAt))
 		} else {

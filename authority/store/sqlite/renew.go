@@ -33,8 +33,8 @@ func (r *renewals) isOwed() bool {
 
 // Renew implements store.Store. It writes nothing if no write was made or has failed since the last renewal,
 // and that is recent. It still waits for the one writer, so it stalls and fails when heartbeats do.
-func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
-	var st store.Standing
+func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.ReplicaStatus, error) {
+	var st store.ReplicaStatus
 	var count int64
 	err := s.inUncountedTx(ctx, func(ctx context.Context, tx writeTx) error {
 		var err error
@@ -59,7 +59,7 @@ func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standin
 		return err
 	})
 	if err != nil {
-		return store.Standing{}, err
+		return store.ReplicaStatus{}, err
 	}
 	return st, s.saveRenewalCount(count)
 }

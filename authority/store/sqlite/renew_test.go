@@ -30,7 +30,7 @@ func openIdleStore(t *testing.T) *idleStore {
 	s.Store, err = sqlitetest.Open(t.Context(), s.cfg)
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
-	_, err = s.Enlist(t.Context(), s.inc)
+	_, err = s.RegisterReplica(t.Context(), s.inc)
 	require.NoError(t, err)
 	require.True(t, s.sweep())
 	return s
@@ -65,9 +65,9 @@ func (s *idleStore) isRestoreNoticed(files map[string][]byte) bool {
 	restored, err := sqlite.Open(s.t.Context(), s.cfg)
 	require.NoError(s.t, err)
 	defer restored.Close()
-	st, err := restored.Enlist(s.t.Context(), store.Incarnation{ID: "I2"})
+	st, err := restored.RegisterReplica(s.t.Context(), store.Incarnation{ID: "I2"})
 	require.NoError(s.t, err)
-	return st.Cut
+	return st.MayHaveLostData
 }
 
 func TestRenew_WritesOnlyWhenThereIsAReason(t *testing.T) {

@@ -15,18 +15,18 @@ import (
 
 // readStatus reads the identity of the file, its generation and the version of its domains. The incarnation
 // counter stands for the timeline: it rises with every start.
-func readStatus(ctx context.Context, q querier) (st store.Standing, err error) {
+func readStatus(ctx context.Context, q querier) (st store.ReplicaStatus, err error) {
 	var incarnation int64
 	err = q.QueryRowContext(ctx, selectStatus).Scan(&st.Identity.System, &incarnation, &st.Generation, &st.Domains)
 	st.Identity.Timeline = strconv.FormatInt(incarnation, 10)
 	return st, translateError(err)
 }
 
-// Enlist implements store.Store: it registers the replica. One process has the file, so no other
+// RegisterReplica implements store.Store: it registers the replica. One process has the file, so no other
 // incarnation is ever live and every start raises the generation (DESIGN 3, Epoch 3), above the
 // restore marker too. The marker is written before the commit: it may be ahead, never behind.
-func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
-	var st store.Standing
+func (s *Store) RegisterReplica(ctx context.Context, inc store.Incarnation) (store.ReplicaStatus, error) {
+	var st store.ReplicaStatus
 	var written restoreMarker
 	err := s.inUncountedTx(ctx, func(ctx context.Context, tx writeTx) error {
 		marker, err := s.marker.load()
@@ -51,13 +51,13 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 			return err
 		}
 		why := dataLossReason(inc, marker.staleFileReason(p.incarnation, p.renewals), stored)
-		st.Cut, st.CutAt = why != "", p.silence.LostAt
-		if st.Cut {
-			st.CutAt = st.Now
+		st.MayHaveLostData, st.DataLossAt = why != "", p.silence.LostAt
+		if st.MayHaveLostData {
+			st.DataLossAt = st.Now
 		}
-		st.Pausing = st.Cut || p.silence.Pausing
+		st.Pausing = st.MayHaveLostData || p.silence.Pausing
 		p.silence.Outside = marker.Longest
-		st.Longest = p.silence.Longest(inc, st.Now, st.Cut)
+		st.Longest = p.silence.Longest(inc, st.Now, st.MayHaveLostData)
 		incarnation := max(p.incarnation, marker.Incarnation) + 1
 		written = restoreMarker{
 			Authority:   identity.System,
@@ -75,13 +75,13 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 			return err
 		}
 		st.DataLoss = p.dataLoss
-		if st.Cut {
+		if st.MayHaveLostData {
 			st.DataLoss, err = s.applyDataLoss(ctx, tx, st, inc, why)
 		}
 		return err
 	})
 	if err != nil {
-		return store.Standing{}, err
+		return store.ReplicaStatus{}, err
 	}
 	s.renewals.saving.Lock()
 	defer s.renewals.saving.Unlock()
@@ -137,9 +137,9 @@ func dataLossReason(inc store.Incarnation, behind string, stored epoch.Generatio
 	return ""
 }
 
-func (s *Store) writeStatus(ctx context.Context, tx writeTx, inc store.Incarnation, incarnation int64, st store.Standing) error {
+func (s *Store) writeStatus(ctx context.Context, tx writeTx, inc store.Incarnation, incarnation int64, st store.ReplicaStatus) error {
 	if _, err := tx.ExecContext(ctx, `UPDATE authority SET generation = ?, incarnation = ?, cut_at = ?, pausing = ?, longest = ?`,
-		st.Generation, incarnation, toMicros(st.CutAt), st.Pausing, st.Longest.Microseconds()); err != nil {
+		st.Generation, incarnation, toMicros(st.DataLossAt), st.Pausing, st.Longest.Microseconds()); err != nil {
 		return translateError(err)
 	}
 	if _, err := tx.ExecContext(ctx, `DELETE FROM incarnation`); err != nil {

@@ -41,7 +41,7 @@ func (s *Store) loadReservations(ctx context.Context, tx querier, b store.Batch,
 			return err
 		}
 	}
-	l.Promises = store.PromisedOn(b.Scopes, found)
+	l.Reservations = store.PromisedOn(b.Scopes, found)
 	found = nil
 	for _, id := range b.Freezes {
 		if err := query(`SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.id = ? AND r.kind = 'freeze'`, id); err != nil {

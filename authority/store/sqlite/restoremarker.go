@@ -100,7 +100,7 @@ func (m markerFile) load() (restoreMarker, error) {
 	if len(text) == 0 {
 		return restoreMarker{lost: fmt.Sprintf("the restore marker file %s is empty", m.path)}, nil
 	}
-	if err := store.CheckMemory(m.path, text); err != nil {
+	if err := store.CheckMarker(m.path, text); err != nil {
 		return restoreMarker{}, err
 	}
 	var r restoreMarker
@@ -133,7 +133,7 @@ func (s *Store) CheckAuthority(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
-	var st store.Standing
+	var st store.ReplicaStatus
 	if err := s.read.QueryRowContext(ctx, `SELECT id, generation FROM authority`).Scan(&st.Identity.System, &st.Generation); err != nil {
 		return translateError(err)
 	}
@@ -150,7 +150,7 @@ var errLeftForPostgres = errors.New("the authority has gone on with Postgres, so
 
 // settleAuthority returns the id that the file has after a registration, and writes it. st is the status
 // of the file.
-func (s *Store) settleAuthority(ctx context.Context, tx writeTx, marker restoreMarker, st store.Standing, inc store.Incarnation) (string, error) {
+func (s *Store) settleAuthority(ctx context.Context, tx writeTx, marker restoreMarker, st store.ReplicaStatus, inc store.Incarnation) (string, error) {
 	id, err := restorecheck.ChooseAuthority(marker.Authority, st.Identity.System, st.Generation, inc)
 	if err != nil || id == st.Identity.System {
 		return id, s.nameMarker(err)
@@ -164,7 +164,7 @@ func (s *Store) nameMarker(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("restore marker file %s: %w", s.cfg.MemoryPath, err)
+	return fmt.Errorf("restore marker file %s: %w", s.cfg.MarkerPath, err)
 }
 
 // IsUnused reports whether no replica has ever registered with the store.

@@ -30,11 +30,11 @@ func TestAStartWithoutOutsideMemoryCountsAsACut(t *testing.T) {
 		t.Run(name, func(t *testing.T) { // not parallel, as TestFC99_AFileThatWasPutBackIsNoticed
 			cfg := config(t)
 			var whys []string
-			start := func(id string) store.Standing {
+			start := func(id string) store.ReplicaStatus {
 				s, err := sqlitetest.Open(t.Context(), cfg)
 				require.NoError(t, err)
 				defer s.Close()
-				st, err := s.Enlist(t.Context(), store.Incarnation{
+				st, err := s.RegisterReplica(t.Context(), store.Incarnation{
 					ID: id,
 					Forget: func(_ store.Loaded, why string) (store.Changes, error) {
 						whys = append(whys, why)
@@ -45,13 +45,13 @@ func TestAStartWithoutOutsideMemoryCountsAsACut(t *testing.T) {
 				return st
 			}
 			first := start("I1")
-			require.False(t, first.Cut)
-			require.NoError(t, c.lose(cfg.MemoryPath))
+			require.False(t, first.MayHaveLostData)
+			require.NoError(t, c.lose(cfg.MarkerPath))
 			second := start("I2")
-			require.True(t, second.Cut)
+			require.True(t, second.MayHaveLostData)
 			require.Greater(t, second.Generation, first.Generation)
-			require.Equal(t, []string{"the restore marker file " + cfg.MemoryPath + " is " + c.why + ", so an older copy of the file may have been restored"}, whys)
-			require.False(t, start("I3").Cut, "it was written again")
+			require.Equal(t, []string{"the restore marker file " + cfg.MarkerPath + " is " + c.why + ", so an older copy of the file may have been restored"}, whys)
+			require.False(t, start("I3").MayHaveLostData, "it was written again")
 		})
 	}
 }
@@ -64,7 +64,7 @@ func TestI2_ACopyWithoutOutsideMemoryRepeatsNoGeneration(t *testing.T) {
 		s, err := sqlitetest.Open(t.Context(), cfg)
 		require.NoError(t, err)
 		defer s.Close()
-		st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I"})
+		st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I"})
 		require.NoError(t, err)
 		return st.Generation
 	}
@@ -79,20 +79,20 @@ func TestI2_ACopyWithoutOutsideMemoryRepeatsNoGeneration(t *testing.T) {
 		require.NoError(t, os.RemoveAll(cfg.Path+suffix))
 	}
 	require.NoError(t, os.WriteFile(cfg.Path, old, 0o600))
-	require.NoError(t, os.Remove(cfg.MemoryPath))
+	require.NoError(t, os.Remove(cfg.MarkerPath))
 	require.Greater(t, start(), last)
 }
 
 func TestAFirstStartWithAnEmptyOutsideMemoryIsNoCut(t *testing.T) {
 	t.Parallel()
 	cfg := config(t)
-	require.NoError(t, os.WriteFile(cfg.MemoryPath, nil, 0o600))
+	require.NoError(t, os.WriteFile(cfg.MarkerPath, nil, 0o600))
 	s, err := sqlite.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	defer s.Close()
-	st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
+	st, err := s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
-	require.False(t, st.Cut)
+	require.False(t, st.MayHaveLostData)
 }
 
 // A wrong memory_path must not cost anybody a file.
@@ -100,13 +100,13 @@ func TestAFileThatIsNoOutsideMemoryIsLeftAlone(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"node: n1\n", `{"name":"n1"}`, "[]"} {
 		cfg := config(t)
-		require.NoError(t, os.WriteFile(cfg.MemoryPath, []byte(text), 0o600))
+		require.NoError(t, os.WriteFile(cfg.MarkerPath, []byte(text), 0o600))
 		s, err := sqlitetest.Open(t.Context(), cfg)
 		require.NoError(t, err)
-		_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
-		require.ErrorContains(t, err, cfg.MemoryPath+" is not a restore marker file")
+		_, err = s.RegisterReplica(t.Context(), store.Incarnation{ID: "I1"})
+		require.ErrorContains(t, err, cfg.MarkerPath+" is not a restore marker file")
 		require.NoError(t, s.Close())
-		kept, err := os.ReadFile(cfg.MemoryPath)
+		kept, err := os.ReadFile(cfg.MarkerPath)
 		require.NoError(t, err)
 		require.Equal(t, text, string(kept))
 	}

@@ -26,7 +26,7 @@ func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 		return store.SiteRecords{}, translateError(err)
 	}
 	r.Now, r.Identity.Timeline = s.now(), strconv.FormatInt(incarnation, 10)
-	r.CutAt, r.Longest = fromMicros(dataLossAt), time.Duration(longest)*time.Microsecond
+	r.DataLossAt, r.Longest = fromMicros(dataLossAt), time.Duration(longest)*time.Microsecond
 	var times map[string]int64
 	if err := json.Unmarshal([]byte(heard), &times); err != nil {
 		return store.SiteRecords{}, fmt.Errorf("%w: decode the last contact with sites: %w", store.ErrUnavailable, err)

@@ -246,7 +246,7 @@ func (s *Store) saveChanges(ctx context.Context, tx writeTx, b store.Batch, l st
 	if err := s.putEvidence(ctx, tx, c.Evidence); err != nil {
 		return err
 	}
-	if err := putReservations(ctx, tx, c.Promises); err != nil {
+	if err := putReservations(ctx, tx, c.Reservations); err != nil {
 		return err
 	}
 	if err := putWaiters(ctx, tx, l, c.Waiters); err != nil {

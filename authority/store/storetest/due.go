@@ -322,10 +322,10 @@ func testDeadlockCandidates(t *testing.T, b *Bench) {
 
 	l := b.loadBatch(t, store.Batch{Scopes: []scope.Scope{two}, Lineages: []string{"run 2", "run 9"}})
 	require.Empty(t, l.Ring, "neither holds anything")
-	require.Empty(t, l.Kin)
+	require.Empty(t, l.LineageLeases)
 	l = b.loadBatch(t, store.Batch{Scopes: []scope.Scope{scopeNamed(t, "four")}, Lineages: []string{"run 3"}})
 	require.Equal(t, []waitqueue.Waiter{holder, set}, l.Ring)
-	require.ElementsMatch(t, []lease.Lease{held, idle}, l.Kin)
+	require.ElementsMatch(t, []lease.Lease{held, idle}, l.LineageLeases)
 
 	part, other := b.newWaiter(s, 0, two), b.newWaiter(s, 0, two)
 	part.Lineage, other.Lineage = "run 3/deploy/web", "run 33/deploy"
@@ -336,7 +336,7 @@ func testDeadlockCandidates(t *testing.T, b *Bench) {
 	require.ElementsMatch(t, []lease.Lease{held, idle}, lineageLeases)
 
 	large := b.newWaiter(s, 0, one)
-	large.Asks[0].Units = 2
+	large.ScopeRequests[0].Units = 2
 	b.writeWaiters(t, large)
 	waiting, _, err = b.Store.Ring(t.Context())
 	require.NoError(t, err)

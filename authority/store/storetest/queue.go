@@ -42,7 +42,7 @@ func (b *Bench) newWaiter(s lease.Session, priority int, scopes ...scope.Scope) 
 		Priority: priority,
 	}
 	for _, sc := range scopes {
-		w.Asks = append(w.Asks, waitqueue.Ask{Scope: sc, Units: 1, Lease: b.nextID("L")})
+		w.ScopeRequests = append(w.ScopeRequests, waitqueue.ScopeRequest{Scope: sc, Units: 1, Lease: b.nextID("L")})
 	}
 	w = w.Enqueue(b.Start.Now.Add(time.Duration(b.seq.Add(1))*time.Microsecond), aging)
 	w.WaitUntil = w.EnqueuedAt.Add(time.Hour)
@@ -56,7 +56,7 @@ func writeWaitersDecision(ws ...waitqueue.Waiter) func(store.Loaded) (store.Chan
 		for _, rec := range l.Scopes {
 			for _, w := range ws {
 				_, before := l.Waiters[w.ID]
-				for _, a := range w.Asks {
+				for _, a := range w.ScopeRequests {
 					switch {
 					case a.Scope != rec.Scope:
 					case !before && w.State == waitqueue.Waiting:
@@ -105,7 +105,7 @@ func testWaiterRoundTrip(t *testing.T, b *Bench) {
 	s := b.openSession(t, "n1", MaxTTL)
 	w := b.newWaiter(s, 7, one, two)
 	expected := epoch.Epoch(1) << 41
-	w.Asks[0].Expected, w.Asks[1].Units = &expected, 3
+	w.ScopeRequests[0].Expected, w.ScopeRequests[1].Units = &expected, 3
 	w.Purpose = lease.Reconcile
 	w.Mode = lease.ModeCancelPrevious
 	w.Lineage = "run 7"
@@ -115,7 +115,7 @@ func testWaiterRoundTrip(t *testing.T, b *Bench) {
 	w.Origin = lease.Origin{Link: "https://ci.example.com/runs/7", By: "oncall-1"}
 	w.Replaceable = true
 	w.Rollback = true
-	w.Asks[0].PassFor = time.Minute
+	w.ScopeRequests[0].PassFor = time.Minute
 	w.AskedAt, w.PlacedAt = w.EnqueuedAt.Add(-time.Minute), w.EnqueuedAt.Add(-time.Hour)
 	b.writeWaiters(t, w)
 	read := func(f store.WaiterFilter) []waitqueue.Waiter {

@@ -35,7 +35,7 @@ func (b *Bench) newReservation(on string, kind reservation.Kind) reservation.Res
 }
 
 func writeReservationsDecision(rs ...reservation.Reservation) func(store.Loaded) (store.Changes, error) {
-	return func(store.Loaded) (store.Changes, error) { return store.Changes{Promises: rs}, nil }
+	return func(store.Loaded) (store.Changes, error) { return store.Changes{Reservations: rs}, nil }
 }
 
 func batchOn(scopes ...scope.Scope) store.Batch { return store.Batch{Scopes: scopes} }
@@ -44,7 +44,7 @@ func batchOn(scopes ...scope.Scope) store.Batch { return store.Batch{Scopes: sco
 func (b *Bench) loadReservations(t *testing.T, sc scope.Scope) (out []reservation.Reservation) {
 	t.Helper()
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), func(l store.Loaded) (store.Changes, error) {
-		out = l.Promises[sc.ID()]
+		out = l.Reservations[sc.ID()]
 		return store.Changes{}, nil
 	}))
 	return out
@@ -69,14 +69,14 @@ func testReservationRoundTrip(t *testing.T, b *Bench) {
 	require.Equal(t, []reservation.Reservation{units}, b.loadReservations(t, sc))
 
 	other := b.DB.Open(t)
-	for want, f := range map[*[]reservation.Reservation]store.PromiseFilter{
+	for want, f := range map[*[]reservation.Reservation]store.ReservationFilter{
 		{units}: {}, {units, drain}: {Tenant: "acme", Ended: true}, {drain}: {ID: drain.ID, Ended: true}, {}: {Tenant: "umbrella", Ended: true},
 	} {
-		got, err := other.Promises(t.Context(), f)
+		got, err := other.ListReservations(t.Context(), f)
 		require.NoError(t, err)
 		require.ElementsMatch(t, *want, got, "%+v", f)
 	}
-	first, err := other.Promises(t.Context(), store.PromiseFilter{On: sc.String(), Ended: true, Limit: 1})
+	first, err := other.ListReservations(t.Context(), store.ReservationFilter{On: sc.String(), Ended: true, Limit: 1})
 	require.NoError(t, err)
 	require.Equal(t, []reservation.Reservation{units}, first, "those that are alive come first")
 }
@@ -87,7 +87,7 @@ func testWaitingTransactionSeesNewReservation(t *testing.T, b *Bench) {
 	mine := b.newReservation(sc.String(), reservation.Units)
 	var seen []reservation.Reservation
 	b.runContendingTransactions(t, batchOn(sc), batchOn(sc), writeReservationsDecision(mine), func(l store.Loaded) (store.Changes, error) {
-		seen = l.Promises[sc.ID()]
+		seen = l.Reservations[sc.ID()]
 		return store.Changes{}, nil
 	})
 	require.Equal(t, []reservation.Reservation{mine}, seen)
@@ -128,7 +128,7 @@ func testFutureReservationsLoadWhenRelevant(t *testing.T, b *Bench) {
 	load := func(batch store.Batch) (out []reservation.Reservation) {
 		batch.Scopes = []scope.Scope{sc}
 		require.NoError(t, b.Store.Transact(t.Context(), batch, func(l store.Loaded) (store.Changes, error) {
-			out = l.Promises[sc.ID()]
+			out = l.Reservations[sc.ID()]
 			return store.Changes{}, nil
 		}))
 		return out
@@ -162,7 +162,7 @@ func testFreezeCoversMatchingScopes(t *testing.T, b *Bench) {
 	f := b.newReservation("acme/environment:prod-*", reservation.Freeze)
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{}, writeReservationsDecision(f)))
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(prod, test, foreign), func(l store.Loaded) (store.Changes, error) {
-		require.Equal(t, map[scope.ID][]reservation.Reservation{prod.ID(): {f}}, l.Promises)
+		require.Equal(t, map[scope.ID][]reservation.Reservation{prod.ID(): {f}}, l.Reservations)
 		return store.Changes{}, nil
 	}))
 }
@@ -189,7 +189,7 @@ func testPruneKeepsLiveReservations(t *testing.T, b *Bench) {
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), writeReservationsDecision(alive, old)))
 	left := func(ended time.Duration) int {
 		require.NoError(t, b.Store.Prune(t.Context(), store.Retention{Commands: time.Hour, Ended: ended, Audit: time.Hour}, 100))
-		all, err := b.Store.Promises(t.Context(), store.PromiseFilter{Ended: true})
+		all, err := b.Store.ListReservations(t.Context(), store.ReservationFilter{Ended: true})
 		require.NoError(t, err)
 		return len(all)
 	}

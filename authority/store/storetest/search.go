@@ -80,7 +80,7 @@ func (b *Bench) writeSearchedJobs(t *testing.T) map[string]string {
 		w.Options.Shared = job.isShared
 
 		l := b.acquireAndClaim(t, sc, session)
-		l.ID = w.Asks[0].Lease
+		l.ID = w.ScopeRequests[0].Lease
 		l.Epoch++
 		l.Holder = job.holder
 		l.Origin = job.origin

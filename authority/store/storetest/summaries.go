@@ -146,8 +146,8 @@ func testFreezeKeepsExceptions(t *testing.T, b *Bench) {
 		StartsAt: b.Start.Now,
 	}
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{}, func(store.Loaded) (store.Changes, error) {
-		return store.Changes{Promises: []reservation.Reservation{freeze}}, nil
+		return store.Changes{Reservations: []reservation.Reservation{freeze}}, nil
 	}))
-	got := b.loadBatch(t, store.Batch{Scopes: []scope.Scope{frozen, spared}}).Promises
+	got := b.loadBatch(t, store.Batch{Scopes: []scope.Scope{frozen, spared}}).Reservations
 	require.Equal(t, map[scope.ID][]reservation.Reservation{frozen.ID(): {freeze}}, got)
 }

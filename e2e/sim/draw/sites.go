@@ -226,11 +226,11 @@ func (a *siteGenerator) drawLinkFault(at time.Duration) {
 			a.addLine(at+a.UpTo(d), story.Carry{Authority: a.pickSite(), Each: a.drawDuration()})
 		}
 	case 2:
-		a.addLine(at, story.LoseLetters{Authority: site, For: d})
+		a.addLine(at, story.LoseMessages{Authority: site, For: d})
 	case 3:
-		a.addLine(at, story.DelayLetters{Authority: site, For: d, By: a.drawLongDuration()})
+		a.addLine(at, story.DelayMessages{Authority: site, For: d, By: a.drawLongDuration()})
 	default:
-		a.addLine(at, story.RepeatLetters{Authority: site, For: a.drawDuration(), After: a.drawLongDuration()})
+		a.addLine(at, story.RepeatMessages{Authority: site, For: a.drawDuration(), After: a.drawLongDuration()})
 	}
 }
 

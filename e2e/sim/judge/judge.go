@@ -62,13 +62,13 @@ type Grant struct {
 	lease      lease.Lease
 	ledger     *ledger
 	judge      *Judge
-	number     int    // among the grants of its scope
-	successor  *Grant // the next grant of one of its slots
-	handedOnBy *Grant // whose traces it has taken over
-	lost       Places // that know nothing of it any more
-	excused    bool   // nobody has to check what it leaves
-	undone     bool   // a recovery has left it out
-	acted      bool   // something has acted under it
+	number     int     // among the grants of its scope
+	successor  *Grant  // the next grant of one of its slots
+	handedOnBy *Grant  // whose traces it has taken over
+	lost       Storage // that know nothing of it any more
+	excused    bool    // nobody has to check what it leaves
+	undone     bool    // a recovery has left it out
+	acted      bool    // something has acted under it
 	isShared   bool
 	unrecorded bool // both sites have forgotten its generation
 
@@ -196,7 +196,7 @@ func (j *Judge) Committed(c memory.Commit) {
 			j.Accepted(r.Scope, r.Epoch)
 		}
 	}
-	j.trackReservations(c.Promises, func() { j.grantedAll(&c) })
+	j.trackReservations(c.Reservations, func() { j.grantedAll(&c) })
 	j.noteReclaims(c.Audit)
 	j.checkQueues(c.Granted, c.Waiters)
 }
@@ -266,7 +266,7 @@ func (j *Judge) noteGrant(l lease.Lease, by *memory.Commit) {
 		return
 	}
 	j.checkSlotsFree(g)
-	j.checkReserved(g, by.Promises)
+	j.checkReserved(g, by.Reservations)
 	j.checkNotFrozen(g, j.TransactionBegan)
 	j.checkJobNotFrozen(g, j.TransactionBegan)
 	j.checkTraces(g, by.Ended)

@@ -49,7 +49,7 @@ func (j *Judge) checkOrderInPipeline(l *lease.Lease, written []waitqueue.Waiter)
 	}
 	arrivedAt := l.AcquiredAt
 	for _, w := range written {
-		if !slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return a.Lease == l.ID }) {
+		if !slices.ContainsFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool { return a.Lease == l.ID }) {
 			continue
 		}
 		if w.Priority > 0 { // an operator has moved it
@@ -70,7 +70,7 @@ func (j *Judge) checkOrderInPipeline(l *lease.Lease, written []waitqueue.Waiter)
 // checkSharedWaiter judges a shared request that waits for a kept scope. One of the keep's pipeline goes before
 // the other pipelines. A set of another pipeline holds up nobody.
 func (j *Judge) checkSharedWaiter(w *waitqueue.Waiter) {
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		keep := j.ledgerOf(a.Scope).findHeldKeep()
 		switch {
 		case keep == nil:

@@ -8,18 +8,18 @@ import (
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
-// Places are where a lease is recorded. I6 is not promised for one that all of them have lost.
-type Places int
+// Storage says where a lease is recorded. I6 is not promised for one that all of them have lost.
+type Storage int
 
 const (
-	database Places = 1 << iota
+	database Storage = 1 << iota
 	Cache
 	Journal
 	everywhere = database | Cache | Journal
 )
 
 // Wiped notes that a node has lost files.
-func (j *Judge) Wiped(node string, files Places) {
+func (j *Judge) Wiped(node string, files Storage) {
 	for _, g := range j.grants {
 		if g.lease.Node == node {
 			g.lost |= files

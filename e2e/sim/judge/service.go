@@ -22,7 +22,7 @@ func (j *Judge) noteTouches(c *memory.Commit) {
 	if j.partner != nil || !j.knowsHook() {
 		return
 	}
-	for _, r := range c.Promises {
+	for _, r := range c.Reservations {
 		s, err := scope.Parse(r.On)
 		if err != nil || j.mayBeOmitted(s) {
 			continue

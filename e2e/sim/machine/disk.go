@@ -21,7 +21,7 @@ type disk struct {
 	journal              journalFile
 	slowUntil, fullUntil time.Duration
 	slowBy               time.Duration                 // zero: no write completes before slowUntil
-	keptReleases         map[ownership.Key]node.Ending // of runs that have found no sidecar
+	storedReleases       map[ownership.Key]node.Ending // of runs that have found no sidecar
 }
 
 // writer does the writes of a process to one file, in order.

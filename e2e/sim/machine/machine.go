@@ -294,7 +294,7 @@ func (m *Machine) Do(verb story.Verb) {
 	case story.BreakHook:
 		m.hooks = hookFault{until: now + v.For, slow: v.Slow, outlives: v.Outlives}
 	case story.Revoke:
-		m.Site.Person.Revoke(v)
+		m.Site.Operator.Revoke(v)
 	default:
 		m.injectHostFault(verb)
 	}

@@ -93,7 +93,7 @@ func (m *Machine) hasCover(lease string) bool {
 // loadStoredState returns what a new process finds.
 func (m *Machine) loadStoredState() node.Stored {
 	left := m.disk.cache.Clone().Stored
-	left.Releases = m.disk.keptReleases
+	left.Releases = m.disk.storedReleases
 	left.Running = map[node.Binding][]node.Binding{}
 	for _, h := range left.Holds {
 		if m.callerRuns(h.Caller) {

@@ -410,7 +410,7 @@ func (q *pendingMessage) callReplica(ctx context.Context, conn *nodetest.Conn) (
 		found, err := conn.Evidence(ctx, q.Learn.Scope.String())
 		r.Evidence, r.Err = found.Effects, err
 	default:
-		r.Standing, r.Err = conn.Waiting(ctx, q.Look)
+		r.QueueStatus, r.Err = conn.Waiting(ctx, q.Look)
 	}
 	return r, taken
 }

@@ -177,7 +177,7 @@ func (w *watch) onMessage(m node.Message) {
 		return
 	}
 	var leases []string
-	for _, a := range m.Command.Acquire.Asks {
+	for _, a := range m.Command.Acquire.LeaseRequests {
 		leases = append(leases, a.Lease)
 	}
 	w.judge.Asked(leases, m.Command.Acquire.Heir)
@@ -220,8 +220,8 @@ func (w *watch) noteRefusal(request *node.AcquireCommand, a *lease.Answer, sentA
 	case lease.ScopeDrained:
 		w.notes.Count(story.DrainRejected)
 	}
-	if len(request.Asks) == 1 {
-		w.judge.CheckRefusal(request.Asks[0].Scope, a, sentAt)
+	if len(request.LeaseRequests) == 1 {
+		w.judge.CheckRefusal(request.LeaseRequests[0].Scope, a, sentAt)
 	}
 }
 

@@ -18,20 +18,20 @@ const (
 )
 
 // decideDomain carries out a decision about a domain. It is left to the site that owns it.
-func (p *Person) decideDomain(verb story.Verb) {
+func (p *Operator) decideDomain(verb story.Verb) {
 	s, pattern := p.site, story.Subject(verb)
 	_, opens := verb.(story.OpenDomain) // the site may own only a part of the pattern
 	if s.other == nil || !opens && s.stored.Covering(domain.Pattern(pattern)).Site != s.Name {
 		return
 	}
-	request := inmemory.Wish{Pattern: pattern, Site: s.other.Name, Reason: "planned"}
+	request := inmemory.DomainRequest{Pattern: pattern, Site: s.other.Name, Reason: "planned"}
 	p.callReplica(func(ctx context.Context, r *Replica) {
 		var err error
 		switch v := verb.(type) {
 		case story.Handover:
 			request.Offline = v.Offline
 			if v.To != s.Name {
-				_, err = r.Sites.Handover(ctx, p.who, inmemory.HandoverWish{Wish: request, IgnorePolicies: true, Timeout: v.Timeout}) // max_ttl may differ
+				_, err = r.Sites.Handover(ctx, p.who, inmemory.HandoverRequest{DomainRequest: request, IgnorePolicies: true, Timeout: v.Timeout}) // max_ttl may differ
 			}
 		case story.CancelHandover:
 			_, err = r.Sites.CancelHandover(ctx, p.who, pattern)
@@ -50,7 +50,7 @@ func (p *Person) decideDomain(verb story.Verb) {
 	})
 }
 
-func (p *Person) logRejection(verb story.Verb, err error) {
+func (p *Operator) logRejection(verb story.Verb, err error) {
 	if err != nil {
 		p.site.notes.Say("%s refuses %s: %v", p.site.Name, story.Name(verb), err)
 	}
@@ -68,7 +68,7 @@ func (s *Site) listUncheckedDomains() (patterns []domain.Pattern) {
 }
 
 // openDomain checks every scope inside a pattern at the provider, and then says so.
-func (p *Person) openDomain(ctx context.Context, r *Replica, pattern domain.Pattern) error {
+func (p *Operator) openDomain(ctx context.Context, r *Replica, pattern domain.Pattern) error {
 	s, checked := p.site, false
 	for _, row := range s.stored.Rows {
 		isOwnButUnserved := !row.Serves(s.Name) && row.Site == s.Name
@@ -95,7 +95,7 @@ func (p *Person) openDomain(ctx context.Context, r *Replica, pattern domain.Patt
 }
 
 // openUncheckedDomains reconciles some of the scopes that a take-over has closed, one by one.
-func (p *Person) openUncheckedDomains() {
+func (p *Operator) openUncheckedDomains() {
 	for _, pattern := range p.site.listUncheckedDomains() {
 		for _, sc := range p.site.Scopes(pattern) {
 			if p.site.dice.OneIn(2) {
@@ -106,7 +106,7 @@ func (p *Person) openUncheckedDomains() {
 }
 
 // takeOver tries until it is done or the time is over, whenever the word of the person is true.
-func (p *Person) takeOver(v story.TakeOver, until time.Duration) {
+func (p *Operator) takeOver(v story.TakeOver, until time.Duration) {
 	s := p.site
 	again := func() {
 		if s.agenda.Now()+tryAgain <= until {
@@ -173,18 +173,18 @@ func (s *Site) JoinAfterHandover(founder *Site, moving string) {
 	}
 	s.agenda.After(tryAgain, func() { s.JoinAfterHandover(founder, moving) })
 	s.Judge.Join(founder.Judge)
-	founder.Person.callReplica(func(ctx context.Context, r *Replica) {
+	founder.Operator.callReplica(func(ctx context.Context, r *Replica) {
 		switch {
 		case s.joinRefusals >= mostJoinRefusals:
-			if founder.Person.removeOtherSite(ctx, r) {
+			if founder.Operator.removeOtherSite(ctx, r) {
 				s.joinRefusals = 0
 			}
-		case !founder.Person.registerOtherSite(ctx, r.Sites.AddSite):
+		case !founder.Operator.registerOtherSite(ctx, r.Sites.AddSite):
 		case moving != "" && founder.canHandOverBeforeJoin(domain.Pattern(moving)):
-			founder.Person.decideDomain(story.Handover{Domain: moving, Offline: true})
+			founder.Operator.decideDomain(story.Handover{Domain: moving, Offline: true})
 		default:
-			s.Person.callReplica(func(ctx context.Context, r *Replica) {
-				if !s.Person.registerOtherSite(ctx, r.Sites.JoinSite) {
+			s.Operator.callReplica(func(ctx context.Context, r *Replica) {
+				if !s.Operator.registerOtherSite(ctx, r.Sites.JoinSite) {
 					s.notes.Count(RefusedJoin)
 					moving = string(founder.findDomainToHandOver())
 					if founder.waitsForOtherSite(domain.Pattern(moving)) {
@@ -223,7 +223,7 @@ const mostJoinRefusals = 20
 
 // removeOtherSite undoes the first step of a join, as the manual advises if neither the handover nor the
 // join is accepted. The other site has never granted in the founder's domains.
-func (p *Person) removeOtherSite(ctx context.Context, r *Replica) bool {
+func (p *Operator) removeOtherSite(ctx context.Context, r *Replica) bool {
 	s := p.site
 	_, err := r.Sites.TakeOver(ctx, p.who, inmemory.TakeOver{
 		Pattern:   "*",
@@ -244,7 +244,7 @@ func (s *Site) IsJoining() bool { return s.LacksJoin() || s.other != nil && s.ot
 func (s *Site) LacksJoin() bool { return s.other != nil && !s.stored.InUse() }
 
 // registerOtherSite fetches the code of the other site, and confirms it.
-func (p *Person) registerOtherSite(ctx context.Context, meet func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) bool {
+func (p *Operator) registerOtherSite(ctx context.Context, meet func(context.Context, inmemory.Operator, inmemory.Introduction) (inmemory.Met, error)) bool {
 	in := inmemory.Introduction{Name: p.site.other.Name, Address: p.site.other.Name + ".example"}
 	met, err := meet(ctx, p.who, in)
 	in.Code = met.Code

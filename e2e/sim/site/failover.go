@@ -71,7 +71,7 @@ func (s *Site) restoreSnapshot(copied memory.Snapshot, how memory.Method, copied
 	s.Judge.ForgetStoredSince(copiedAt)
 	records := must(db.reader.ReadSites(ctx))
 	if how == memory.Failover && s.old < len(s.replicas) {
-		db.promotion = &promotion{copiedAt: copiedAt, lostAt: records.CutAt}
+		db.promotion = &promotion{copiedAt: copiedAt, lostAt: records.DataLossAt}
 	} else {
 		s.judgeDataLoss(copiedAt, how)
 	}
@@ -100,7 +100,7 @@ func (s *Site) judgePromotion() {
 		return
 	}
 	db.promotion = nil
-	if !must(db.reader.ReadSites(ctx)).CutAt.Equal(p.lostAt) {
+	if !must(db.reader.ReadSites(ctx)).DataLossAt.Equal(p.lostAt) {
 		s.notes.Count(story.FailoverLostData)
 		s.judgeDataLoss(p.copiedAt, memory.Failover)
 		return
@@ -113,7 +113,7 @@ func (s *Site) judgePromotion() {
 		s.Judge.NoteWholeHistory()
 	}
 	s.notes.Say("%s has recovered", s.Name)
-	s.Judge.Recovered(p.copiedAt, must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.Promises(ctx, store.PromiseFilter{})))
+	s.Judge.Recovered(p.copiedAt, must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.ListReservations(ctx, store.ReservationFilter{})))
 }
 
 // isReplay reports whether a transaction writes again what the judge has seen before.
@@ -174,10 +174,10 @@ func (r *Replica) noteStep(p memory.Point) {
 	switch {
 	case p.Call == "Transact" && p.Step == memory.StepBegin:
 		db.committers[task], r.receipt = r, nil
-	case p.Call == "Enlist" && p.Step == memory.StepBegin:
+	case p.Call == "RegisterReplica" && p.Step == memory.StepBegin:
 		delete(db.committers, task)
 		r.registeringAfter = db.restores
-	case p.Call == "Enlist" && p.Step == memory.StepAnswer:
+	case p.Call == "RegisterReplica" && p.Step == memory.StepAnswer:
 		r.registeredAfter = r.registeringAfter
 	}
 }

@@ -33,26 +33,26 @@ func (s *Site) sendToOtherSite(arrive func()) {
 		s.notes.Struck(story.CutLink{})
 		return
 	case now < m.loseUntil && s.dice.OneIn(2):
-		s.notes.Struck(story.LoseLetters{})
+		s.notes.Struck(story.LoseMessages{})
 		return
 	case now < m.delayUntil && s.dice.OneIn(2):
-		s.notes.Struck(story.DelayLetters{})
+		s.notes.Struck(story.DelayMessages{})
 		takes += m.delayBy
 	}
 	s.agenda.After(takes, arrive)
 }
 
 // maybeDuplicateMessage delivers a message once more, whatever becomes of the first one.
-func (s *Site) maybeDuplicateMessage(l inmemory.Letter) {
+func (s *Site) maybeDuplicateMessage(l inmemory.Message) {
 	if s.agenda.Now() < s.linkFaults.repeatUntil {
-		s.agenda.After(s.linkFaults.repeatAfter, func() { s.other.readFile(l, messageDelay, story.RepeatLetters{}) })
+		s.agenda.After(s.linkFaults.repeatAfter, func() { s.other.readFile(l, messageDelay, story.RepeatMessages{}) })
 	}
 }
 
 // readFile answers a question and sends the answer back as a file, or learns an answer. If the site
 // has taken the message, that counts for a verb.
-func (s *Site) readFile(l inmemory.Letter, wayBack time.Duration, by story.Verb) {
-	s.Person.callReplica(func(ctx context.Context, r *Replica) {
+func (s *Site) readFile(l inmemory.Message, wayBack time.Duration, by story.Verb) {
+	s.Operator.callReplica(func(ctx context.Context, r *Replica) {
 		if l.Answers {
 			if _, err := r.Sites.Learn(ctx, l); err == nil {
 				s.notes.Struck(by)
@@ -63,14 +63,14 @@ func (s *Site) readFile(l inmemory.Letter, wayBack time.Duration, by story.Verb)
 	})
 }
 
-func (s *Site) noteQuestion(q inmemory.Letter) {
+func (s *Site) noteQuestion(q inmemory.Message) {
 	if _, known := s.askedAt[q.Now.UnixNano()]; !known {
 		s.askedAt[q.Now.UnixNano()] = s.agenda.Now()
 	}
 }
 
 func (s *Site) exchangeFiles(v story.Carry) {
-	s.Person.callReplica(func(ctx context.Context, r *Replica) {
+	s.Operator.callReplica(func(ctx context.Context, r *Replica) {
 		if q, err := r.Sites.Question(ctx, s.other.Name, true); err == nil {
 			s.noteQuestion(q)
 			s.agenda.After(v.Each, func() { s.other.readFile(q, v.Each, v) })
@@ -85,19 +85,19 @@ func (l link) Hello(context.Context, string) (domain.Card, error) {
 	return callOtherSite(l, func(ctx context.Context, r *Replica) (domain.Card, error) { return r.Sites.Hello(ctx) }, func(domain.Card) {})
 }
 
-func (l link) Ask(_ context.Context, _ domain.Peer, q inmemory.Letter) (inmemory.Letter, error) {
+func (l link) Ask(_ context.Context, _ domain.Peer, q inmemory.Message) (inmemory.Message, error) {
 	if !l.actor.Dead() {
 		l.site.noteQuestion(q)
 		l.site.maybeDuplicateMessage(q)
 	}
-	answer := func(ctx context.Context, r *Replica) (inmemory.Letter, error) {
+	answer := func(ctx context.Context, r *Replica) (inmemory.Message, error) {
 		a, err := r.Sites.Answer(ctx, q)
 		if err == nil {
 			r.site.maybeDuplicateMessage(a)
 		}
 		return a, err
 	}
-	return callOtherSite(l, answer, func(a inmemory.Letter) { l.site.readFile(a, 0, story.DelayLetters{}) })
+	return callOtherSite(l, answer, func(a inmemory.Message) { l.site.readFile(a, 0, story.DelayMessages{}) })
 }
 
 // callOtherSite runs serve at a replica of the other site, and waits for the result. late gets one that comes after that.
@@ -108,7 +108,7 @@ func callOtherSite[T any](l link, serve func(context.Context, *Replica) (T, erro
 		return result, err
 	}
 	l.site.sendToOtherSite(func() {
-		there.Person.callReplica(func(ctx context.Context, r *Replica) {
+		there.Operator.callReplica(func(ctx context.Context, r *Replica) {
 			got, failure := serve(ctx, r)
 			if !r.Up() {
 				return

@@ -20,10 +20,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Person is on call at a site. They use the operator API. What fails is left to their next visit.
-type Person struct {
+// Operator is on call at a site. They use the operator API. What fails is left to their next visit.
+type Operator struct {
 	site         *Site
-	who          inmemory.Person
+	who          inmemory.Operator
 	every        time.Duration
 	hasty        bool
 	revocations  map[string]*revocation   // by node
@@ -33,8 +33,8 @@ type Person struct {
 	hasSeenRecovery bool // at the last visit
 }
 
-func newOperator(s *Site, as story.Authority) *Person {
-	p := &Person{
+func newOperator(s *Site, as story.Authority) *Operator {
+	p := &Operator{
 		site:         s,
 		who:          inmemory.Admin("op2"),
 		every:        cmp.Or(as.OnCall, 30*time.Second),
@@ -48,7 +48,7 @@ func newOperator(s *Site, as story.Authority) *Person {
 }
 
 // callReplica calls a replica that is up, if there is one.
-func (p *Person) callReplica(call func(context.Context, *Replica)) {
+func (p *Operator) callReplica(call func(context.Context, *Replica)) {
 	first := p.site.dice.IntN(len(p.site.replicas))
 	for i := range p.site.replicas {
 		if r := p.site.Replica(first + i); r.Up() {
@@ -58,7 +58,7 @@ func (p *Person) callReplica(call func(context.Context, *Replica)) {
 	}
 }
 
-func (p *Person) doOnCallRound() {
+func (p *Operator) doOnCallRound() {
 	p.site.agenda.After(p.every, p.doOnCallRound)
 	for _, closed := range p.site.database.listClosedScopes() {
 		p.callReplica(func(ctx context.Context, r *Replica) { p.reconcileScope(ctx, r, closed.Scope) })
@@ -74,7 +74,7 @@ func (p *Person) doOnCallRound() {
 }
 
 // Decide carries out a decision about a scope or a domain.
-func (p *Person) Decide(verb story.Verb) {
+func (p *Operator) Decide(verb story.Verb) {
 	switch v := verb.(type) {
 	case story.Reserve:
 		p.Reserve(v)
@@ -94,7 +94,7 @@ func (p *Person) Decide(verb story.Verb) {
 }
 
 // Prioritize moves a request in the queue of a scope.
-func (p *Person) Prioritize(v story.Prioritize) {
+func (p *Operator) Prioritize(v story.Prioritize) {
 	queue := p.site.Queue(Scope(v.Scope))
 	if v.Priority > 0 {
 		slices.Reverse(queue)
@@ -104,7 +104,7 @@ func (p *Person) Prioritize(v story.Prioritize) {
 		return
 	}
 	p.callReplica(func(ctx context.Context, r *Replica) {
-		a, _, _ := r.People.Prioritize(ctx, p.who, inmemory.NewPriority{
+		a, _, _ := r.Operators.Prioritize(ctx, p.who, inmemory.NewPriority{
 			CommandID: r.NewID(),
 			Request:   queue[i].ID,
 			Priority:  v.Priority,
@@ -117,7 +117,7 @@ func (p *Person) Prioritize(v story.Prioritize) {
 }
 
 // ForceRelease ends the oldest lease of a scope.
-func (p *Person) ForceRelease(v story.ForceRelease) {
+func (p *Operator) ForceRelease(v story.ForceRelease) {
 	leases := p.site.database.listLeases(Scope(v.Scope))
 	if len(leases) == 0 {
 		return
@@ -127,7 +127,7 @@ func (p *Person) ForceRelease(v story.ForceRelease) {
 		p.site.Judge.Accepted(l.Scope, l.Epoch)
 	}
 	p.callReplica(func(ctx context.Context, r *Replica) {
-		a, _, _ := r.People.ForceRelease(ctx, p.who, inmemory.ForceRelease{
+		a, _, _ := r.Operators.ForceRelease(ctx, p.who, inmemory.ForceRelease{
 			CommandID:          r.NewID(),
 			Scope:              l.Scope.String(),
 			Epoch:              l.Epoch,
@@ -143,8 +143,8 @@ func (p *Person) ForceRelease(v story.ForceRelease) {
 // longFreeze outlasts a history by every clock.
 const longFreeze = 20 * 24 * time.Hour
 
-func (p *Person) freezeScopes(v story.FreezeScopes) {
-	request := inmemory.Promise{Kind: reservation.Freeze, On: v.Pattern, For: longFreeze}
+func (p *Operator) freezeScopes(v story.FreezeScopes) {
+	request := inmemory.ReservationRequest{Kind: reservation.Freeze, On: v.Pattern, For: longFreeze}
 	if v.In > 0 {
 		request.StartsAt = p.site.database.now().Add(v.In)
 	}
@@ -154,8 +154,8 @@ func (p *Person) freezeScopes(v story.FreezeScopes) {
 	p.closeScopes(v, v.At, request, v.In+v.For)
 }
 
-func (p *Person) drainScope(v story.Drain) {
-	p.closeScopes(v, v.At, inmemory.Promise{
+func (p *Operator) drainScope(v story.Drain) {
+	p.closeScopes(v, v.At, inmemory.ReservationRequest{
 		Kind:  reservation.Drain,
 		On:    Scope(v.Scope).String(),
 		Cause: reservation.Maintenance,
@@ -163,7 +163,7 @@ func (p *Person) drainScope(v story.Drain) {
 }
 
 // closeScopes makes a freeze or a drain, and lifts it later.
-func (p *Person) closeScopes(verb story.Verb, at string, request inmemory.Promise, lasts time.Duration) {
+func (p *Operator) closeScopes(verb story.Verb, at string, request inmemory.ReservationRequest, lasts time.Duration) {
 	s, sentAt := p.site, p.site.agenda.Now()
 	s.agenda.After(lasts, p.liftClosures) // it may have moved here by then
 	if at != "" && at != s.Name {
@@ -174,7 +174,7 @@ func (p *Person) closeScopes(verb story.Verb, at string, request inmemory.Promis
 	p.callReplica(func(ctx context.Context, r *Replica) {
 		request.CommandID, request.Why = r.NewID(), c.Why
 		before := s.stored
-		if a, _, _ := r.People.CreateReservation(ctx, p.who, request); a.Code == lease.Done {
+		if a, _, _ := r.Operators.CreateReservation(ctx, p.who, request); a.Code == lease.Done {
 			s.notes.Struck(verb)
 			s.notes.Say("%s acknowledges %q: %s", s.Name, c.Why, a.Detail)
 			s.Judge.AnnounceDelegations(func(d lease.Lease) bool {
@@ -204,7 +204,7 @@ func (s *Site) promisedScopes(a lease.Answer, before domain.State) []scope.Scope
 }
 
 // expiresWithin reports whether the end of r is at most d away, by the clock of the database and by the true one.
-func (p *Person) expiresWithin(r reservation.Reservation, d time.Duration) bool {
+func (p *Operator) expiresWithin(r reservation.Reservation, d time.Duration) bool {
 	from := r.ExpiresAt.Add(-d)
 	isNear := !from.After(p.site.database.now()) && !from.After(agenda.Date(p.site.agenda.Now()))
 	return !r.ExpiresAt.IsZero() && isNear
@@ -212,9 +212,9 @@ func (p *Person) expiresWithin(r reservation.Reservation, d time.Duration) bool 
 
 // liftClosures lifts the freezes and drains whose time is over. It leaves the copies that apply to
 // the other site alone, so that the judge sees one that comes back into force.
-func (p *Person) liftClosures() {
+func (p *Operator) liftClosures() {
 	s := p.site
-	for _, made := range must(s.database.reader.Promises(context.Background(), store.PromiseFilter{})) {
+	for _, made := range must(s.database.reader.ListReservations(context.Background(), store.ReservationFilter{})) {
 		c := s.Judge.FindClosure(made.Why)
 		inForce := func(sc scope.Scope) bool {
 			return made.Covers(sc) && (!s.stored.InUse() || s.Serves(domain.Pattern(sc.String())))
@@ -232,7 +232,7 @@ func (p *Person) liftClosures() {
 		c.BeginLift()
 		p.callReplica(func(ctx context.Context, r *Replica) {
 			before, sentAt := s.stored, s.agenda.Now()
-			if a, _, _ := r.People.ReleaseReservation(ctx, p.who, r.NewID(), made.ID, "over"); a.Code == lease.Done {
+			if a, _, _ := r.Operators.ReleaseReservation(ctx, p.who, r.NewID(), made.ID, "over"); a.Code == lease.Done {
 				s.notes.Count(story.Lifted)
 				s.notes.Say("%s lifts %q on %s: %s", s.Name, c.Why, made.On, a.Detail)
 				s.Judge.AcknowledgeKeptLift(c, s.promisedScopes(a, before), r.custodian, sentAt)
@@ -251,14 +251,14 @@ func (s *Site) IsClosed(sc scope.Scope) bool {
 		return true
 	}
 	return slices.ContainsFunc(s.database.listClosedScopes(), func(r lease.Record) bool { return r.Scope == sc }) ||
-		slices.ContainsFunc(must(s.database.reader.Promises(ctx, store.PromiseFilter{})), func(r reservation.Reservation) bool { return r.Covers(sc) })
+		slices.ContainsFunc(must(s.database.reader.ListReservations(ctx, store.ReservationFilter{})), func(r reservation.Reservation) bool { return r.Covers(sc) })
 }
 
 // Reserve makes a reservation, if there is room.
-func (p *Person) Reserve(v story.Reserve) {
+func (p *Operator) Reserve(v story.Reserve) {
 	p.keepUntil[v.Name] = p.site.agenda.Now() + v.In + v.For
 	p.callReplica(func(ctx context.Context, r *Replica) {
-		a, _, _ := r.People.CreateReservation(ctx, p.who, inmemory.Promise{
+		a, _, _ := r.Operators.CreateReservation(ctx, p.who, inmemory.ReservationRequest{
 			CommandID: r.NewID(),
 			On:        Scope(v.Scope).String(),
 			Owner:     "run:" + v.Job,
@@ -275,16 +275,16 @@ func (p *Person) Reserve(v story.Reserve) {
 }
 
 // Reservation returns the id of a reservation. It is empty if none was made.
-func (p *Person) Reservation(name string) string { return p.reservations[name] }
+func (p *Operator) Reservation(name string) string { return p.reservations[name] }
 
 // liftReservations ends those that last too long because the clock of the database is behind, or was ahead
 // when they were made.
-func (p *Person) liftReservations() {
+func (p *Operator) liftReservations() {
 	db := &p.site.database
-	for _, made := range must(db.reader.Promises(context.Background(), store.PromiseFilter{Kind: reservation.Units})) {
+	for _, made := range must(db.reader.ListReservations(context.Background(), store.ReservationFilter{Kind: reservation.Units})) {
 		if p.site.agenda.Now() > p.keepUntil[made.Why] && !p.expiresWithin(made, 0) {
 			p.callReplica(func(ctx context.Context, r *Replica) {
-				_, _, _ = r.People.ReleaseReservation(ctx, p.who, r.NewID(), made.ID, "overdue")
+				_, _, _ = r.Operators.ReleaseReservation(ctx, p.who, r.NewID(), made.ID, "overdue")
 			})
 		}
 	}
@@ -292,12 +292,12 @@ func (p *Person) liftReservations() {
 
 // endKeeps ends the keeps that last too long because the clock of the database was set back to before
 // their start. Every other keep has to run out by itself.
-func (p *Person) endKeeps() {
+func (p *Operator) endKeeps() {
 	db := &p.site.database
 	for _, k := range must(db.reader.Leases(context.Background(), store.LeaseFilter{Holder: lease.Holder{Kind: lease.HolderPipeline}})) {
 		if k.AcquiredAt.After(db.now()) {
 			p.callReplica(func(ctx context.Context, r *Replica) {
-				_, _, _ = r.People.ForceRelease(ctx, p.who, inmemory.ForceRelease{
+				_, _, _ = r.Operators.ForceRelease(ctx, p.who, inmemory.ForceRelease{
 					CommandID: r.NewID(),
 					Scope:     k.Scope.String(),
 					Epoch:     k.Epoch,
@@ -323,7 +323,7 @@ func (s *Site) IsAttemptInProgress(id string) bool {
 }
 
 // resolveKeys resolves the unknown outcomes as successes. The authority refuses that for a request that runs.
-func (p *Person) resolveKeys() {
+func (p *Operator) resolveKeys() {
 	for _, open := range p.site.openKeys() {
 		p.callReplica(func(ctx context.Context, r *Replica) {
 			found := inmemory.KeyFinding{
@@ -331,21 +331,21 @@ func (p *Person) resolveKeys() {
 				Outcome: idempotency.Outcome{State: idempotency.Succeeded},
 				Seen:    "it is there",
 			}
-			if a, _ := r.People.ResolveKey(ctx, p.who, found); a.Code == idempotency.Resolved {
+			if a, _ := r.Operators.ResolveKey(ctx, p.who, found); a.Code == idempotency.Resolved {
 				p.site.notes.Count(story.KeyResolved)
 			}
 		})
 	}
 }
 
-func (p *Person) lowerOrdinal(v story.LowerOrdinal) {
+func (p *Operator) lowerOrdinal(v story.LowerOrdinal) {
 	view, err := p.site.database.reader.Scope(context.Background(), Scope(v.Scope))
 	from := view.Record.Ordinal
 	if err != nil || from == 0 {
 		return
 	}
 	p.callReplica(func(ctx context.Context, r *Replica) {
-		a, _, _ := r.People.LowerOrdinal(ctx, p.who, inmemory.LowerOrdinal{
+		a, _, _ := r.Operators.LowerOrdinal(ctx, p.who, inmemory.LowerOrdinal{
 			CommandID: r.NewID(),
 			Scope:     Scope(v.Scope).String(),
 			From:      from,
@@ -369,7 +369,7 @@ type revocation struct {
 }
 
 // Revoke revokes a node. That must hold, unless it has raced with a readmission.
-func (p *Person) Revoke(v story.Revoke) {
+func (p *Operator) Revoke(v story.Revoke) {
 	s, sentAt := p.site, p.site.agenda.Now()
 	if p.revocations[v.Node] == nil {
 		p.revocations[v.Node] = &revocation{}
@@ -378,7 +378,7 @@ func (p *Person) Revoke(v story.Revoke) {
 	decided.until = sentAt + v.For
 	s.agenda.After(v.For, p.readmitNodes)
 	p.callReplica(func(ctx context.Context, r *Replica) {
-		if _, err := r.People.RevokeNode(ctx, p.who, inmemory.NodeDecision{Node: v.Node, Reason: "suspect"}); err != nil {
+		if _, err := r.Operators.RevokeNode(ctx, p.who, inmemory.NodeDecision{Node: v.Node, Reason: "suspect"}); err != nil {
 			return
 		}
 		s.notes.Struck(v)
@@ -388,7 +388,7 @@ func (p *Person) Revoke(v story.Revoke) {
 	})
 }
 
-func (p *Person) readmitNodes() {
+func (p *Operator) readmitNodes() {
 	s := p.site
 	for _, n := range must(s.database.reader.Refused(context.Background())) {
 		decided := p.revocations[n.Name]
@@ -398,7 +398,7 @@ func (p *Person) readmitNodes() {
 		p.callReplica(func(ctx context.Context, r *Replica) {
 			s.Judge.BeginReadmission(n.Name)
 			decided.readmitting++
-			_ = r.People.RestoreNode(ctx, p.who, inmemory.NodeDecision{Node: n.Name, Reason: "cleared"}) // the next visit tries again
+			_ = r.Operators.RestoreNode(ctx, p.who, inmemory.NodeDecision{Node: n.Name, Reason: "cleared"}) // the next visit tries again
 			decided.readmitting--
 			decided.readmittedAt = s.agenda.Now()
 		})
@@ -408,18 +408,18 @@ func (p *Person) readmitNodes() {
 const claimFor = time.Minute
 
 // reconcileScope claims a closed scope, checks the provider, and reopens the scope (DESIGN 5.9).
-func (p *Person) reconcileScope(ctx context.Context, r *Replica, s scope.Scope) {
+func (p *Operator) reconcileScope(ctx context.Context, r *Replica, s scope.Scope) {
 	if p.waitsForSurvivors(ctx, r, s) {
 		return
 	}
 	// The claim of an earlier visit may still hold, so the evidence says who has the scope.
-	_, _, _ = r.People.Reconcile(ctx, p.who, inmemory.PersonClaim{
+	_, _, _ = r.Operators.Reconcile(ctx, p.who, inmemory.OperatorClaim{
 		CommandID: r.NewID(),
 		Scope:     s.String(),
 		Reason:    "on call",
 		For:       claimFor,
 	})
-	left, err := r.People.Evidence(ctx, p.who, s.String())
+	left, err := r.Operators.Evidence(ctx, p.who, s.String())
 	if err != nil || left.Holder == nil || left.Holder.Holder.Kind != lease.HolderPerson {
 		return
 	}
@@ -441,8 +441,8 @@ func (p *Person) reconcileScope(ctx context.Context, r *Replica, s scope.Scope) 
 
 // waitsForSurvivors reports whether a node has reported processes in a closed scope. If they have ended,
 // and the node has not said so, the operator opens the scope by force.
-func (p *Person) waitsForSurvivors(ctx context.Context, r *Replica, s scope.Scope) bool {
-	left, err := r.People.Evidence(ctx, p.who, s.String())
+func (p *Operator) waitsForSurvivors(ctx context.Context, r *Replica, s scope.Scope) bool {
+	left, err := r.Operators.Evidence(ctx, p.who, s.String())
 	if err != nil {
 		return true
 	}
@@ -452,7 +452,7 @@ func (p *Person) waitsForSurvivors(ctx context.Context, r *Replica, s scope.Scop
 		return p.site.Judge.HasSurvivors(s)
 	case isReported && !p.site.Judge.HasSurvivors(s) && left.Holder == nil:
 		p.site.Judge.Checked(s, nil)
-		_, _, _ = r.People.ForceRelease(ctx, p.who, inmemory.ForceRelease{
+		_, _, _ = r.Operators.ForceRelease(ctx, p.who, inmemory.ForceRelease{
 			CommandID:          r.NewID(),
 			Scope:              s.String(),
 			Epoch:              left.Record.Epoch,
@@ -465,13 +465,13 @@ func (p *Person) waitsForSurvivors(ctx context.Context, r *Replica, s scope.Scop
 
 // endClaims gives back the claims of scopes that have reopened by themselves, where they last too
 // long because the clock of the database was set back.
-func (p *Person) endClaims() {
+func (p *Operator) endClaims() {
 	db := &p.site.database
 	for _, l := range must(db.reader.Leases(context.Background(), store.LeaseFilter{Holder: lease.Holder{Kind: lease.HolderPerson}})) {
 		closed := slices.ContainsFunc(db.listClosedScopes(), func(r lease.Record) bool { return r.Scope == l.Scope })
 		if !closed && l.MaxUntil.After(db.now().Add(claimFor)) {
 			p.callReplica(func(ctx context.Context, r *Replica) {
-				_, _, _ = r.People.Resolve(ctx, p.who, r.NewID(), l.Scope.String(), inmemory.Finding{Reopen: true, Seen: "open already"})
+				_, _, _ = r.Operators.Resolve(ctx, p.who, r.NewID(), l.Scope.String(), inmemory.Finding{Reopen: true, Seen: "open already"})
 			})
 		}
 	}
@@ -479,7 +479,7 @@ func (p *Person) endClaims() {
 
 // reopenScope reports whether the authority has accepted the finding. The person checks everything at the
 // provider but the skipped effects.
-func (p *Person) reopenScope(ctx context.Context, r *Replica, left inmemory.Left, resolved, skipped []string) bool {
+func (p *Operator) reopenScope(ctx context.Context, r *Replica, left inmemory.Left, resolved, skipped []string) bool {
 	s := left.Record.Scope
 	found := inmemory.Finding{Reopen: true, Seen: "checked"}
 	if len(left.Silent) > 0 {
@@ -489,6 +489,6 @@ func (p *Person) reopenScope(ctx context.Context, r *Replica, left inmemory.Left
 		found.Resolutions = append(found.Resolutions, lease.Resolution{Effect: id, Outcome: effect.Failed, Seen: "not there"})
 	}
 	p.site.Judge.Checked(s, skipped)
-	a, _, _ := r.People.Resolve(ctx, p.who, r.NewID(), s.String(), found)
+	a, _, _ := r.Operators.Resolve(ctx, p.who, r.NewID(), s.String(), found)
 	return a.Code == lease.Done
 }

@@ -18,7 +18,7 @@ func (s *Site) awaitsOperator() bool {
 
 // endOldRecovery ends a recovery that the visit before has found too. So some scopes are first reopened one
 // by one, and others only by the end of the recovery.
-func (p *Person) endOldRecovery() {
+func (p *Operator) endOldRecovery() {
 	wasOpen := p.hasSeenRecovery
 	p.hasSeenRecovery = p.site.awaitsOperator()
 	if wasOpen && p.hasSeenRecovery {
@@ -27,7 +27,7 @@ func (p *Person) endOldRecovery() {
 }
 
 // endNextRecovery waits until a recovery needs an operator, and ends it at once.
-func (p *Person) endNextRecovery(hasBegun bool) {
+func (p *Operator) endNextRecovery(hasBegun bool) {
 	s := p.site
 	isOpen := s.awaitsOperator()
 	if hasBegun && !isOpen {
@@ -44,10 +44,10 @@ func (p *Person) endNextRecovery(hasBegun bool) {
 	}
 }
 
-func (p *Person) endRecovery(ctx context.Context, r *Replica) {
+func (p *Operator) endRecovery(ctx context.Context, r *Replica) {
 	s := p.site
 	s.Judge.NoteRecoveryEnd()
-	err := r.People.EndRecovery(ctx, p.who, inmemory.Reopening{Seen: "nothing else runs"})
+	err := r.Operators.EndRecovery(ctx, p.who, inmemory.Reopening{Seen: "nothing else runs"})
 	if err == nil && !s.awaitsOperator() {
 		s.notes.Count(story.RecoveryEnded)
 		s.notes.Say("the recovery of %s has ended", s.Name)

@@ -34,8 +34,8 @@ type Replica struct {
 // disk has the restore markers of a replica.
 type disk struct {
 	restoreMarker memory.Outside
-	domains       *inmemory.DomainMemory
-	restrictions  inmemory.RestrictionMemory
+	domains       *inmemory.DomainMarker
+	restrictions  inmemory.RestrictionMarker
 	custodian     *judge.Custodian
 }
 
@@ -210,7 +210,7 @@ func (r scheduler) poll(ready func() bool, limit time.Duration) {
 // onDatabaseStep is called between two steps of a call of the database.
 func (r scheduler) onDatabaseStep(p memory.Point) error {
 	s, began := r.site, r.site.agenda.Now()
-	if p.Call == "Enlist" && p.Step == memory.StepAnswer {
+	if p.Call == "RegisterReplica" && p.Step == memory.StepAnswer {
 		s.judgePromotion()
 	}
 	if r.pendingFault != nil && p.Call == "Transact" && s.dice.OneIn(3) {

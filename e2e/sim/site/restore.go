@@ -93,7 +93,7 @@ func (s *Site) dropStaleDomainMarkers() {
 		marker := must(r.disk.domains.Load())
 		if slices.ContainsFunc(s.stored.Rows, func(row domain.Row) bool { return !alone(row) && alone(marker.Covering(row.Pattern)) }) {
 			r.crash(0)
-			r.disk.domains = &inmemory.DomainMemory{}
+			r.disk.domains = &inmemory.DomainMarker{}
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (s *Site) dropStaleDomainMarkers() {
 func (s *Site) loseDomainMarkers() {
 	s.notes.Count(ForgetfulRestore)
 	for _, r := range s.replicas {
-		r.disk.domains = &inmemory.DomainMemory{} // a call of the dead process may still write the old one
+		r.disk.domains = &inmemory.DomainMarker{} // a call of the dead process may still write the old one
 	}
 	if s.other != nil {
 		s.loseRecords()

@@ -27,7 +27,7 @@ const Tenant = "acme"
 type Site struct {
 	Name      string
 	Judge     *judge.Judge
-	Person    *Person
+	Operator  *Operator
 	LockWaits int // how often a transaction has met the lock of another
 
 	agenda   *agenda.Agenda
@@ -78,9 +78,9 @@ func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict 
 	}
 	s.database.open(s, as.Pace)
 	for i := range s.replicas {
-		s.startReplica(i, &disk{domains: &inmemory.DomainMemory{}})
+		s.startReplica(i, &disk{domains: &inmemory.DomainMarker{}})
 	}
-	s.Person = newOperator(s, as)
+	s.Operator = newOperator(s, as)
 	if s.old >= len(s.replicas) {
 		notes.Count(story.OnlyOlderReplicas)
 	} else if s.old > 0 {
@@ -200,7 +200,7 @@ func (s *Site) Do(verb story.Verb) {
 	case story.Restore:
 		s.restoreDump(v)
 	case story.EndRecovery:
-		s.Person.endNextRecovery(false)
+		s.Operator.endNextRecovery(false)
 	default:
 		s.doAsSite(verb)
 	}
@@ -333,7 +333,7 @@ func (db *database) drawStepDuration(p memory.Point) time.Duration {
 	case isSlow && waitsForSync(p):
 		s.notes.Struck(story.SlowStore{})
 		return db.slowness.By
-	case p.Call == "Transact", p.Call == "Heartbeat", p.Call == "Set", p.Call == "Enlist", p.Call == "SaveSites", p.Call == "ReadSites" && s.other != nil:
+	case p.Call == "Transact", p.Call == "Heartbeat", p.Call == "Set", p.Call == "RegisterReplica", p.Call == "SaveSites", p.Call == "ReadSites" && s.other != nil:
 		return s.dice.UpTo(db.pace)
 	}
 	return 0

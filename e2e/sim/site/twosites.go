@@ -179,11 +179,11 @@ func (s *Site) doAsSite(verb story.Verb) {
 		if !v.OneWay {
 			s.other.linkFaults.cutUntil = max(s.other.linkFaults.cutUntil, now+v.For)
 		}
-	case story.LoseLetters:
+	case story.LoseMessages:
 		m.loseUntil = now + v.For
-	case story.DelayLetters:
+	case story.DelayMessages:
 		m.delayUntil, m.delayBy = now+v.For, v.By
-	case story.RepeatLetters:
+	case story.RepeatMessages:
 		m.repeatUntil, m.repeatAfter = now+v.For, v.After
 	case story.Carry:
 		s.exchangeFiles(v)
@@ -201,7 +201,7 @@ func (s *Site) doAsSite(verb story.Verb) {
 	case story.StoreAway:
 		s.database.awayUntil = max(s.database.awayUntil, now+v.For)
 	case story.TakeOver:
-		s.Person.takeOver(v, now+v.For)
+		s.Operator.takeOver(v, now+v.For)
 	}
 }
 

@@ -5,7 +5,7 @@ import "time"
 // SiteFaults lists the verbs that disturb two sites, or move what they own.
 func SiteFaults() []Verb {
 	return []Verb{
-		CutLink{}, LoseLetters{}, DelayLetters{}, RepeatLetters{}, Carry{},
+		CutLink{}, LoseMessages{}, DelayMessages{}, RepeatMessages{}, Carry{},
 		KillSite{}, FreezeSite{}, StoreAway{},
 		Handover{}, CancelHandover{}, NameStandby{}, LetGo{}, TakeOver{}, OpenDomain{},
 	}
@@ -29,7 +29,7 @@ type (
 	WayBack struct{ Domain string }
 )
 
-// Faults of the letters that a site sends to the other one: its questions and its answers.
+// Faults of the messages that a site sends to the other one: its questions and its answers.
 type (
 	// CutLink loses all of them, and those that come back.
 	CutLink struct {
@@ -37,19 +37,19 @@ type (
 		For       time.Duration
 		OneWay    bool // those to this site still arrive
 	}
-	// LoseLetters loses every other one.
-	LoseLetters struct {
+	// LoseMessages loses every other one.
+	LoseMessages struct {
 		Authority string
 		For       time.Duration
 	}
-	// DelayLetters holds back every other one. An answer that nobody waits for any more is read as a file.
-	DelayLetters struct {
+	// DelayMessages holds back every other one. An answer that nobody waits for any more is read as a file.
+	DelayMessages struct {
 		Authority string
 		For       time.Duration
 		By        time.Duration
 	}
-	// RepeatLetters delivers each one a second time, as a file. The answer to such a question is read too.
-	RepeatLetters struct {
+	// RepeatMessages delivers each one a second time, as a file. The answer to such a question is read too.
+	RepeatMessages struct {
 		Authority string
 		For       time.Duration
 		After     time.Duration

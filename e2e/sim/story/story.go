@@ -77,9 +77,9 @@ func Lasts(verb Verb) (d time.Duration, fault bool) {
 		d = v.Lag + max(v.Kills, v.Late)
 	case Repeat:
 		d = v.After
-	case DelayLetters:
+	case DelayMessages:
 		d = v.By
-	case RepeatLetters:
+	case RepeatMessages:
 		d = v.After
 	case Carry:
 		d = 2 * v.Each

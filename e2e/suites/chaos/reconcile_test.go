@@ -155,7 +155,7 @@ func (p *operator) call(ctx context.Context, method, path string, in, out proto.
 		body = bytes.NewReader(text)
 	}
 	a := p.world.replicas[int(p.turn.Add(1))%len(p.world.replicas)]
-	req, err := http.NewRequestWithContext(ctx, method, "https://"+a.People+"/v1/concurrency/"+path, body)
+	req, err := http.NewRequestWithContext(ctx, method, "https://"+a.OperatorAPI+"/v1/concurrency/"+path, body)
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func (b *joinBench) configureSidecar(node, token string) string {
 	name := filepath.Base(dir)
 	return b.writeServerFile(name+".yaml", fmt.Sprintf(
 		"{node: %q, data_dir: %q, local: {socket: %q}, job: {enabled: true}, authority: {addresses: [%q], people_address: %q, ca_file: %q, join_token_file: %q}}",
-		node, dir, filepath.Join(b.dir, "sidecar.sock"), b.authority.Nodes, b.authority.People, b.authority.CA, b.writeServerFile(name+".token", token)))
+		node, dir, filepath.Join(b.dir, "sidecar.sock"), b.authority.Nodes, b.authority.OperatorAPI, b.authority.CA, b.writeServerFile(name+".token", token)))
 }
 
 // runRefusedSidecar returns what a sidecar prints that cannot join.

@@ -53,7 +53,7 @@ func newBrowser(t *testing.T, program string, s *stack) *browser {
 	server, err := identity.LoadPair(s.serverKeyPair())
 	require.NoError(t, err)
 	key := sha256.Sum256(server.Leaf.RawSubjectPublicKeyInfo)
-	cmd := exec.Command("node", "browser/drive.js", program, cmp.Or(s.proxyURL, "https://"+s.Authority.People), base64.StdEncoding.EncodeToString(key[:]))
+	cmd := exec.Command("node", "browser/drive.js", program, cmp.Or(s.proxyURL, "https://"+s.Authority.OperatorAPI), base64.StdEncoding.EncodeToString(key[:]))
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)

@@ -16,7 +16,7 @@ import (
 // requestWithToken sends a request as a script does: without cookies, and without following a redirect.
 func (s *stack) requestWithToken(method, path, token string) (status int, body string) {
 	s.t.Helper()
-	req, err := http.NewRequestWithContext(s.t.Context(), method, "https://"+s.Authority.People+path, nil)
+	req, err := http.NewRequestWithContext(s.t.Context(), method, "https://"+s.Authority.OperatorAPI+path, nil)
 	require.NoError(s.t, err)
 	req.Header.Set("Authorization", "Bearer "+token)
 	resp, err := s.newVisitor().HTTP.Transport.RoundTrip(req)
@@ -39,7 +39,7 @@ func TestExport_RefusesAScriptWithoutAToken(t *testing.T) {
 		"a browser":      {http.Header{"Accept": {"text/html,application/xhtml+xml,*/*;q=0.8"}}, http.StatusSeeOther},
 	} {
 		t.Run(name, func(t *testing.T) {
-			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+s.Authority.People+"/scopes?as=csv", nil)
+			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+s.Authority.OperatorAPI+"/scopes?as=csv", nil)
 			require.NoError(t, err)
 			req.Header = c.header
 			resp, err := s.newVisitor().HTTP.Transport.RoundTrip(req)

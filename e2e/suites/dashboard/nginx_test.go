@@ -63,7 +63,7 @@ func (s *stack) startNginx(program string) string {
 	defer socket.Close()
 	var servers strings.Builder
 	for _, replica := range s.Replicas {
-		fmt.Fprintf(&servers, "server %s;\n", replica.People)
+		fmt.Fprintf(&servers, "server %s;\n", replica.OperatorAPI)
 	}
 	config := filepath.Join(s.Dir, "nginx.conf")
 	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, servers.String(), s.readNginxBlock(l.Addr().String())), 0o600))
@@ -203,7 +203,7 @@ func TestTheOperatorAPIAcceptsTLS12WithStrongCiphersOnly(t *testing.T) {
 	roots, err := identity.LoadPool(s.Authority.CA)
 	require.NoError(t, err)
 	connect := func(version uint16, suites ...uint16) error {
-		conn, err := tls.Dial("tcp", s.Authority.People, &tls.Config{RootCAs: roots, MinVersion: version, MaxVersion: version, CipherSuites: suites})
+		conn, err := tls.Dial("tcp", s.Authority.OperatorAPI, &tls.Config{RootCAs: roots, MinVersion: version, MaxVersion: version, CipherSuites: suites})
 		if err == nil {
 			conn.Close()
 		}

@@ -90,7 +90,7 @@ func (p *identityProvider) serveToken(w http.ResponseWriter, r *http.Request) {
 
 // useIdentityProvider starts a provider, and gives the authority further settings for it.
 func (s *stack) useIdentityProvider(more map[string]any) *identityProvider {
-	base := "https://" + s.Authority.People
+	base := "https://" + s.Authority.OperatorAPI
 	p := startIdentityProvider(s.t, base+"/sign-in/callback")
 	ca := filepath.Join(s.Dir, "provider.pem")
 	require.NoError(s.t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw}), 0o600))

@@ -34,8 +34,8 @@ func asSite(t testing.TB, name string) map[string]any {
 // withWest starts the site west, whose holders are silent soon, and lets it join the site east.
 func (s *stack) withWest() *stack {
 	west := startStack(s.t, cluster.Serving{More: asSite(s.t, "west"), Timing: map[string]any{"sweep": "200ms", "max_ttl": "5s", "lock_delay": "1s"}})
-	s.retryCommand("sites", "add", "west", "https://"+west.Authority.People, "--code", west.siteCode())
-	west.retryCommand("sites", "join", "east", "https://"+s.Authority.People, s.siteCode())
+	s.retryCommand("sites", "add", "west", "https://"+west.Authority.OperatorAPI, "--code", west.siteCode())
+	west.retryCommand("sites", "join", "east", "https://"+s.Authority.OperatorAPI, s.siteCode())
 	return west
 }
 

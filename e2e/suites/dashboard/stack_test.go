@@ -221,7 +221,7 @@ func (s *stack) newVisitor() visitor { return s.newVisitorAt(s.Authority) }
 func (s *stack) newVisitorAt(replica *cluster.Authority) visitor {
 	roots, err := identity.LoadPool(s.Authority.CA)
 	require.NoError(s.t, err)
-	v := visitor{s.t, web.New(replica.People, roots)}
+	v := visitor{s.t, web.New(replica.OperatorAPI, roots)}
 	s.t.Cleanup(v.HTTP.CloseIdleConnections)
 	return v
 }

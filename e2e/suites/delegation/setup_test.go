@@ -63,7 +63,7 @@ func (s *stack) signIn(t *testing.T) *web.Client {
 	require.NoError(t, err)
 	token, err := os.ReadFile(s.Authority.AdminTokenFile)
 	require.NoError(t, err)
-	visitor := web.New(s.Authority.People, roots)
+	visitor := web.New(s.Authority.OperatorAPI, roots)
 	t.Cleanup(visitor.HTTP.CloseIdleConnections)
 	require.NoError(t, visitor.SignIn(t.Context(), string(token)))
 	return visitor

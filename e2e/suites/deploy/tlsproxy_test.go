@@ -84,7 +84,7 @@ func TestSidecar_NamesAProxyThatEndsTLS(t *testing.T) {
 func TestSidecar_NamesTheWrongPort(t *testing.T) {
 	t.Parallel()
 	s := fixture.Start(t, cluster.Serving{})
-	requireAdvice(t, s, s.Authority.People, "this is not the port for sidecars", "Change authority.addresses to listen.nodes")
+	requireAdvice(t, s, s.Authority.OperatorAPI, "this is not the port for sidecars", "Change authority.addresses to listen.nodes")
 }
 
 // requireAdvice starts a sidecar that dials address. Its status, its log and the error of a job must have both texts.

@@ -161,7 +161,7 @@ func (f *fleet) startPod(name, joinToken string) *pod {
 		"session": sessionSettings(), "job": map[string]any{"enabled": true, "pid_file": file(".pid")},
 		"providers": []cluster.Provider{f.plansProvider()},
 		"authority": map[string]any{
-			"addresses": []string{f.Replicas[0].Nodes, f.Replicas[1].Nodes}, "people_address": f.Replicas[0].People,
+			"addresses": []string{f.Replicas[0].Nodes, f.Replicas[1].Nodes}, "people_address": f.Replicas[0].OperatorAPI,
 			"ca_file": f.Replicas[0].CA, "join_token_file": joinToken,
 		},
 	})

@@ -128,7 +128,7 @@ func (l *faultyLab) hasScrapedAfter(at time.Time) bool {
 func (l *faultyLab) readCases() string {
 	roots, err := identity.LoadPool(l.Authority.CA)
 	require.NoError(l.t, err)
-	browser := web.New(l.Authority.People, roots)
+	browser := web.New(l.Authority.OperatorAPI, roots)
 	require.NoError(l.t, browser.SignIn(l.t.Context(), string(readFile(l.t, l.Authority.AdminTokenFile))))
 	page, err := browser.Get(l.t.Context(), "/")
 	require.NoError(l.t, err)

@@ -137,7 +137,7 @@ func (s *site) checkShownConnections(f *fleet, at []string) {
 	s.t.Helper()
 	operatorAPI := map[string]string{}
 	for _, a := range s.Replicas {
-		operatorAPI[a.Nodes] = a.People
+		operatorAPI[a.Nodes] = a.OperatorAPI
 	}
 	list := &pb.ListNodesResponse{}
 	require.NoError(s.t, protojson.Unmarshal([]byte(s.MustRun("concurrency", "nodes", "-o", "json")), list))

@@ -62,7 +62,7 @@ const wire = "forgeyard.concurrency.v1"
 func overGRPC(s *stack) performFunc {
 	pool, err := identity.LoadPool(s.CA)
 	require.NoError(s.t, err)
-	cc, err := grpc.NewClient(s.People, grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, "localhost"))))
+	cc, err := grpc.NewClient(s.OperatorAPI, grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, "localhost"))))
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { cc.Close() })
 	verdicts := map[codes.Code]verdict{codes.OK: allowed, codes.PermissionDenied: denied, codes.NotFound: hidden, codes.Unauthenticated: anonymous}
@@ -100,7 +100,7 @@ func overREST(s *stack, nth int) performFunc {
 		if nth >= len(routes[a.call]) {
 			return reply{}, errNoWay
 		}
-		req, err := restRequest("https://"+s.People, routes[a.call][nth], a)
+		req, err := restRequest("https://"+s.OperatorAPI, routes[a.call][nth], a)
 		if err != nil {
 			return reply{}, err
 		}

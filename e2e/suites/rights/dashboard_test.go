@@ -38,7 +38,7 @@ func overDashboard(s *stack) performFunc {
 	}
 	sessions := map[string]session{}
 	for _, c := range allCallers() {
-		browser := web.New(s.People, pool)
+		browser := web.New(s.OperatorAPI, pool)
 		s.t.Cleanup(browser.HTTP.CloseIdleConnections)
 		_ = browser.SignIn(s.t.Context(), s.tokenOf(c.name)) // a stranger stays on the sign-in page
 		p, err := browser.Get(s.t.Context(), "/legend")

@@ -82,7 +82,7 @@ func twoTenants(t *testing.T, store string) (east, west *stack) {
 	}
 	east, west = startStack(t, serving), startStack(t, cluster.Serving{More: siteSection(t, "west"), Policy: map[string]any{"version": 1, "rules": []any{rule("acme"), rule("umbrella")}}})
 	next := regexp.MustCompile(`(?m)^  forgeyard (.*)$`)
-	add := next.FindStringSubmatch(east.mustRun("sites add west " + west.People))[1]
+	add := next.FindStringSubmatch(east.mustRun("sites add west " + west.OperatorAPI))[1]
 	west.mustRun(next.FindStringSubmatch(east.mustRun(add))[1])
 	for _, tenant := range []string{"acme", "umbrella"} {
 		east.startNode("node-of-"+tenant, tenant).acquireScope(tenant + "/environment:prod")

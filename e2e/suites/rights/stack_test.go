@@ -120,7 +120,7 @@ func (s *stack) waitUntil(done func() bool) {
 
 // runAs runs the command as a person. line is split at blanks.
 func (s *stack) runAs(name, line string) (int, string) {
-	config := s.writeFile(name+s.People+".yaml", map[string]any{"address": s.People, "ca": s.CA, "token_file": s.writeFile(name+".token", s.tokenOf(name))})
+	config := s.writeFile(name+s.OperatorAPI+".yaml", map[string]any{"address": s.OperatorAPI, "ca": s.CA, "token_file": s.writeFile(name+".token", s.tokenOf(name))})
 	return fixture.Run(s.Command(append(strings.Fields(line), "-c", config)...))
 }
 

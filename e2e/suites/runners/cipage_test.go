@@ -131,7 +131,7 @@ func TestCIPage_HostedRunnerCompilesOnceAndFencesAnUneditedScript(t *testing.T) 
 	workflow := strings.Replace(readExample(t, "hosted-runner.yml"), "ubuntu-latest", "self-hosted", 1)
 	addresses := strings.NewReplacer(
 		"authority.example.com:7400", s.Authority.Nodes,
-		"authority.example.com:7401", s.Authority.People,
+		"authority.example.com:7401", s.Authority.OperatorAPI,
 		"ca.pem", s.Authority.CA,
 	)
 	cache := t.TempDir()

@@ -24,7 +24,7 @@ func (s *site) newHostedJob(t *testing.T, scope, tokenFile string) (*job, inputs
 	j := s.newJob(t)
 	j.env = append(j.env, "FORGEYARD_SOCKET="+j.path("none.sock"))
 	j.writeYAML("sidecar.yaml", map[string]any{"session": longSession, "authority": map[string]any{
-		"addresses": []string{s.Authority.Nodes}, "people_address": s.Authority.People, "ca_file": s.Authority.CA, "join_token_file": tokenFile,
+		"addresses": []string{s.Authority.Nodes}, "people_address": s.Authority.OperatorAPI, "ca_file": s.Authority.CA, "join_token_file": tokenFile,
 	}})
 	return j, inputs{"scope": scope, "sidecar-config": j.path("sidecar.yaml")}
 }

@@ -244,7 +244,7 @@ func (s agedSite) signIn() *web.Client {
 	require.NoError(s.b, err)
 	token, err := os.ReadFile(s.Authority.AdminTokenFile)
 	require.NoError(s.b, err)
-	browser := web.New(s.Authority.People, roots)
+	browser := web.New(s.Authority.OperatorAPI, roots)
 	browser.HTTP.Timeout = waitTimeout
 	require.NoError(s.b, browser.SignIn(s.b.Context(), string(token)))
 	return browser

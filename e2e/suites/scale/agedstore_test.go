@@ -115,14 +115,14 @@ func (s agedStore) addRequests() {
 	idOf := func(i int) string { return fmt.Sprintf("01H1%022d", i) }
 	s.insertForEachScope(`waiter (id, session, node, tenants, lineage, several, order_at, state, ended_at, body)`, func(i int, sc scope.Scope) string {
 		w := waitqueue.Waiter{
-			ID:         idOf(i),
-			Node:       busyNode,
-			Holder:     lease.Holder{Kind: "run", ID: fmt.Sprint("job-", i)},
-			Asks:       []waitqueue.Ask{{Scope: sc}},
-			State:      waitqueue.Granted,
-			EnqueuedAt: s.timeOf(i),
-			OrderAt:    s.timeOf(i),
-			EndedAt:    s.timeOf(i),
+			ID:            idOf(i),
+			Node:          busyNode,
+			Holder:        lease.Holder{Kind: "run", ID: fmt.Sprint("job-", i)},
+			ScopeRequests: []waitqueue.ScopeRequest{{Scope: sc}},
+			State:         waitqueue.Granted,
+			EnqueuedAt:    s.timeOf(i),
+			OrderAt:       s.timeOf(i),
+			EndedAt:       s.timeOf(i),
 		}
 		return fmt.Sprintf(`'%s', '', '%s', '/acme/', '', false, %[3]s, 'granted', %[3]s, '%s'`, w.ID, w.Node, s.formatTime(w.EndedAt.Unix()), store.EncodeWaiter(w))
 	})

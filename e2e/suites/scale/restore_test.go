@@ -114,7 +114,7 @@ func (r *restorable) addIdleScopes(scopes int) {
 // markAsRestored leaves the store as a restore does: in another Postgres cluster, or without its marker.
 func (r *restorable) markAsRestored() {
 	if r.postgres == nil {
-		require.NoError(r.b, os.Remove(filepath.Join(r.Authority.MemoryDir(), "outside.db")))
+		require.NoError(r.b, os.Remove(filepath.Join(r.Authority.MarkerDir(), "outside.db")))
 		return
 	}
 	db := r.openDatabase()
@@ -169,7 +169,7 @@ func (r *restorable) grantFirstLease(name string) {
 func (r *restorable) dialAsAdmin() (*grpc.ClientConn, context.Context) {
 	trust, err := credentials.NewClientTLSFromFile(r.Authority.CA, "")
 	require.NoError(r.b, err)
-	conn, err := grpc.NewClient(r.Authority.People, grpc.WithTransportCredentials(trust))
+	conn, err := grpc.NewClient(r.Authority.OperatorAPI, grpc.WithTransportCredentials(trust))
 	require.NoError(r.b, err)
 	token, err := os.ReadFile(r.Authority.AdminTokenFile)
 	require.NoError(r.b, err)

@@ -156,7 +156,7 @@ func fileMegabytes(b *testing.B, file string) float64 {
 
 func openJournal(b *testing.B, file string, keep int) *journal.Journal {
 	b.Helper()
-	j, err := journal.Open(journal.Config{Path: file, Clock: clock.System(), Log: zap.NewNop(), Keep: keep})
+	j, err := journal.Open(journal.Config{Path: file, Clock: clock.System(), Log: zap.NewNop(), MaxOutcomes: keep})
 	require.NoError(b, err)
 	return j
 }

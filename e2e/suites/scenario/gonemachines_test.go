@@ -146,7 +146,7 @@ func (p *machinePool) signIn() {
 	require.NoError(p.t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
-	p.browser = web.New(p.Authority.People, roots)
+	p.browser = web.New(p.Authority.OperatorAPI, roots)
 	require.NoError(p.t, p.browser.SignIn(p.t.Context(), strings.TrimSpace(string(token))))
 }
 

@@ -144,7 +144,7 @@ func TestOnARunningStackAServiceChecksSignedTokens(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	b, one, other := twoNodes(t, nil, map[string]any{"name": "plans", "url": "http://" + s.address, "fencing_signature": true})
-	s.start("signed", b.Authority.People, b.Authority.CA)
+	s.start("signed", b.Authority.OperatorAPI, b.Authority.CA)
 	send := func(base string, header http.Header, want int) string {
 		r, err := http.NewRequestWithContext(timeoutContext(t, waitTimeout), http.MethodPut, base+"/plans/prod", nil)
 		require.NoError(t, err)

@@ -49,7 +49,7 @@ func (b *bench) restAPI() *restAPI {
 	require.NoError(b.t, err)
 	a := &restAPI{
 		t:         b.t,
-		base:      "https://" + b.Authority.People,
+		base:      "https://" + b.Authority.OperatorAPI,
 		token:     string(token),
 		routes:    map[string]*routers.Route{},
 		succeeded: map[string]bool{},
@@ -255,7 +255,7 @@ func TestAGeneratedClientReads3000LeasesAndReleasesOne(t *testing.T) {
 		_, err := local.Acquire(t.Context(), r)
 		require.NoError(t, err)
 	}
-	said := run("./client", "https://"+b.Authority.People, b.Authority.CA, b.Authority.AdminTokenFile)
+	said := run("./client", "https://"+b.Authority.OperatorAPI, b.Authority.CA, b.Authority.AdminTokenFile)
 	t.Log(said)
 	require.Regexp(t, `^page 1: 500 of 3000 leases\n(.*\n){4}page 6: 3000 of 3000 leases\n`+
 		`acme/environment:eu/web-\S+ is held by deployment:web\nforce release: 409 wrong-epoch\nforce release: draining\n$`, said)

@@ -73,7 +73,7 @@ func (b *bench) newPod(t *testing.T, file, name, script string) *pod {
 	}
 	plans := httptest.NewServer(p.plans)
 	t.Cleanup(plans.Close)
-	p.settings = strings.NewReplacer("authority.example.com:7400", b.Authority.Nodes, "authority.example.com:7401", b.Authority.People,
+	p.settings = strings.NewReplacer("authority.example.com:7400", b.Authority.Nodes, "authority.example.com:7401", b.Authority.OperatorAPI,
 		"providers:\n", "providers:\n  - {name: plans, url: \""+plans.URL+"\"}\n", ":7410", "127.0.0.1:0")
 	for _, volume := range []string{"socket", "data", "config", "join"} {
 		require.NoError(t, os.MkdirAll(filepath.Join(p.dir, volume), 0o700))

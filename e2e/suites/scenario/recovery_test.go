@@ -178,10 +178,10 @@ func (m *failoverBench) waitUntilOpen(scope string) {
 	require.Contains(m.t, string(out), "scope-reopened")
 }
 
-// cutHistory runs what makes the store forget, and proves what must hold after
+// loseData runs what makes the store forget, and proves what must hold after
 // it: nobody acts for the longest ttl, every old token is refused, reconciling
 // scopes are closed, and reopen when the recovery has ended and their nodes have accounted for them.
-func (m *failoverBench) cutHistory(known, forgotten *pb.HoldEvent, free string, replace func()) {
+func (m *failoverBench) loseData(known, forgotten *pb.HoldEvent, free string, replace func()) {
 	t := m.t
 	before := m.readGeneration()
 	replace()
@@ -213,7 +213,7 @@ func TestFC51_LaggingStandbyIsPromoted(t *testing.T) {
 	forgotten := m.acquireAndWrite(m.b, "acme/environment:forgotten")
 	lost := m.acquireAndWrite(m.b, "acme/environment:free-1")
 	require.NotEmpty(t, lost)
-	m.cutHistory(known, forgotten, "acme/environment:free-1", func() {
+	m.loseData(known, forgotten, "acme/environment:free-1", func() {
 		m.promoteWithoutReplica(standby)
 	})
 }
@@ -336,7 +336,7 @@ func TestFC52_FC97_OldDumpIsRestoredTwice(t *testing.T) {
 		forgotten := m.acquireAndWrite(m.b, "acme/environment:forgotten")
 		lost := m.acquireAndWrite(m.b, "acme/environment:free-1")
 		require.NotEmpty(t, lost)
-		m.cutHistory(known, forgotten, "acme/environment:free-1", func() {
+		m.loseData(known, forgotten, "acme/environment:free-1", func() {
 			next, err := pgtest.New(t.Context(), pgtest.Options{})
 			require.NoError(t, err)
 			require.NoError(t, next.Restore(t.Context(), m.name, dump))

@@ -111,7 +111,7 @@ func (d *restoreDrill) whileStopped(restore func()) func() {
 		require.NoError(d.t, d.Authority.Stop())
 		restore()
 		if d.losesMarker {
-			require.NoError(d.t, os.RemoveAll(d.Authority.MemoryDir()))
+			require.NoError(d.t, os.RemoveAll(d.Authority.MarkerDir()))
 		}
 		require.NoError(d.t, d.Authority.Restart(d.t.Context()))
 	}

@@ -46,7 +46,7 @@ func publishedKeys(authority, caFile string) (signed.Keys, error) {
 func TestI3_AStateBackendBelievesTheAuthorityAlone(t *testing.T) {
 	t.Parallel()
 	b := startBench(t, "sqlite")
-	keys, err := publishedKeys(b.Authority.People, b.Authority.CA)
+	keys, err := publishedKeys(b.Authority.OperatorAPI, b.Authority.CA)
 	require.NoError(t, err)
 	trusted := signed.Verifier{Keys: func() signed.Keys { return keys }, Clock: clock.System()}
 	states, err := tfstate.Open(filepath.Join(t.TempDir(), "states.db"), nil, trusted.Check)

@@ -40,7 +40,7 @@ func siteSection(t *testing.T, name string) map[string]any {
 func serveSite(t *testing.T, name string, rules ...any) *siteShell {
 	t.Helper()
 	b := startBenchWith(t, cluster.Serving{More: siteSection(t, name), Policy: map[string]any{"version": 1, "rules": rules}, Timing: map[string]any{"max_ttl": longSession().TTL.String()}})
-	return &siteShell{bench: b, name: name, url: "https://" + b.Authority.People}
+	return &siteShell{bench: b, name: name, url: "https://" + b.Authority.OperatorAPI}
 }
 
 func (d *siteShell) newCommand(line string) *exec.Cmd {
@@ -236,7 +236,7 @@ func cutLink(t *testing.T, east, west *siteShell) {
 	t.Helper()
 	for _, way := range [][2]*siteShell{{east, west}, {west, east}} {
 		from, to := way[0], way[1]
-		link, err := relay.New(to.Authority.People)
+		link, err := relay.New(to.Authority.OperatorAPI)
 		require.NoError(t, err)
 		from.addSite(&siteShell{name: to.name, url: "https://" + link.Addr})
 		link.Silence(relay.ToServer, true)

@@ -74,7 +74,7 @@ func exchangeMessagesOverREST(t *testing.T, east, west *restAPI) {
 	answer := west.mustCall("AnswerQuestion", fields{"letter": question}, "letter").(string)
 	large := fields{"letter": answer + strings.Repeat(" ", 2<<20)}
 	require.Equal(t, "west", east.mustCall("LearnAnswer", large, "from"))
-	tooLarge := east.requireProblem("LearnAnswer", fields{"letter": strings.Repeat(" ", wire.MaxLetter+1<<20)}, http.StatusRequestEntityTooLarge, "too-large")
+	tooLarge := east.requireProblem("LearnAnswer", fields{"letter": strings.Repeat(" ", wire.MaxSiteMessage+1<<20)}, http.StatusRequestEntityTooLarge, "too-large")
 	require.Contains(t, tooLarge["detail"], "17825792")
 	east.requireProblem("OpenDomains", fields{"seen": large["letter"]}, http.StatusRequestEntityTooLarge, "too-large")
 }

@@ -124,7 +124,7 @@ func (r *run) spoilMessages(ctx context.Context, dice *rand.Rand) {
 
 // exchangeCrosswise lets both sites ask, then both answer, then both learn.
 func (p mailbox) exchangeCrosswise(a, b *site) {
-	forB, forA := p.storeLetter(a, p.questions, "ask", b.name), p.storeLetter(b, p.questions, "ask", a.name)
+	forB, forA := p.storeMessage(a, p.questions, "ask", b.name), p.storeMessage(b, p.questions, "ask", a.name)
 	if forA == "" || forB == "" {
 		return
 	}
@@ -136,7 +136,7 @@ func (p mailbox) exchangeCrosswise(a, b *site) {
 }
 
 func (p mailbox) answerQuestion(s *site, question string) string {
-	return p.storeLetter(s, p.answers, "answer", question)
+	return p.storeMessage(s, p.answers, "answer", question)
 }
 
 func (p mailbox) learnAnswer(s *site, answer string) bool {
@@ -144,9 +144,9 @@ func (p mailbox) learnAnswer(s *site, answer string) bool {
 	return err == nil
 }
 
-// storeLetter keeps the letter that a command prints, and returns its file. That is empty if the site is
+// storeMessage keeps the letter that a command prints, and returns its file. That is empty if the site is
 // down, or refuses.
-func (p mailbox) storeLetter(from *site, box map[*site][]string, verb, argument string) string {
+func (p mailbox) storeMessage(from *site, box map[*site][]string, verb, argument string) string {
 	text, err := from.tryCommand("domains", verb, argument)
 	if err != nil {
 		return ""

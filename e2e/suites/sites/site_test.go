@@ -49,7 +49,7 @@ func (w *world) newSite(name string, postgres bool, l layout, nodes cluster.Sess
 	for len(s.Replicas) == 0 || postgres && len(s.Replicas) < l.replicas {
 		s.StartAuthority(serving)
 	}
-	s.innerRelay = w.startRelay(s.Replicas[0].People)
+	s.innerRelay = w.startRelay(s.Replicas[0].OperatorAPI)
 	s.outerRelay = w.startRelay(s.innerRelay.Addr)
 	return s
 }
@@ -218,7 +218,7 @@ func (s *site) endRecovery() {
 func (s *site) rebuild(b backup) {
 	s.putBack(b)
 	s.forEachReplica(func(a *cluster.Authority) error {
-		return errors.Join(os.RemoveAll(a.MemoryDir()), os.Mkdir(a.MemoryDir(), 0o700))
+		return errors.Join(os.RemoveAll(a.MarkerDir()), os.Mkdir(a.MarkerDir(), 0o700))
 	})
 	require.NoError(s.w, s.Replicas[0].Recover("restored on a new machine"))
 	s.start()

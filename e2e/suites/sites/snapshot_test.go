@@ -11,7 +11,7 @@ import (
 // takeSnapshot copies the restore marker files and then the database. The result puts both back, and
 // starts the site.
 func (s *site) takeSnapshot() (putBack func()) {
-	markers, saved := s.Replicas[0].MemoryDir(), s.w.TempDir()
+	markers, saved := s.Replicas[0].MarkerDir(), s.w.TempDir()
 	s.freeze()
 	require.NoError(s.w, os.CopyFS(saved, os.DirFS(markers)))
 	s.thaw()

@@ -91,7 +91,7 @@ func fetchPublicKeys(t *testing.T, a *cluster.Authority) string {
 	require.NoError(t, err)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: identity.ClientTLS(nil, pool, "")}}
 	defer client.CloseIdleConnections()
-	resp, err := client.Get("https://" + a.People + "/v1/fencing-keys")
+	resp, err := client.Get("https://" + a.OperatorAPI + "/v1/fencing-keys")
 	require.NoError(t, err)
 	defer resp.Body.Close()
 	keys, err := io.ReadAll(resp.Body)

@@ -30,7 +30,7 @@ func (m *machine) addressAndCode() (address, code string) {
 	m.t.Helper()
 	var own struct{ Code string }
 	require.NoError(m.t, json.Unmarshal([]byte(m.userWith(m.new).mustRun("sites", "-o", "json")), &own))
-	return "https://" + m.Replicas[0].People, own.Code
+	return "https://" + m.Replicas[0].OperatorAPI, own.Code
 }
 
 // retryCommand repeats a command until it works.

@@ -167,7 +167,7 @@ func subject(t *testing.T, method string) guardtest.Subject {
 	p := serve(t, func() *grpcguard.Interceptor { return i })
 	return guardtest.Subject{
 		Write: func(ctx context.Context, keys []guard.Key, m guard.Mark, write func() error) error {
-			ctx = metadata.AppendToOutgoingContext(grpcguard.Outgoing(ctx, keys, m), guard.HeaderSignature, authority.Vouch(keys, m))
+			ctx = metadata.AppendToOutgoingContext(grpcguard.Outgoing(ctx, keys, m), guard.HeaderSignature, authority.SignToken(keys, m))
 			return grpcguard.Refusal(p.call(ctx, method, write))
 		},
 		Restart: func() {

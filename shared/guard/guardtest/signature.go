@@ -62,8 +62,8 @@ func (a *Authority) Check(h http.Header, keys []guard.Key, m guard.Mark) error {
 	}.Check(h, keys, m)
 }
 
-// Vouch signs a token, which the client of a write sends as guard.HeaderSignature.
-func (a *Authority) Vouch(keys []guard.Key, m guard.Mark) string {
+// SignToken signs a token, which the client of a write sends as guard.HeaderSignature.
+func (a *Authority) SignToken(keys []guard.Key, m guard.Mark) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.overrideSignature != nil {
@@ -88,7 +88,7 @@ func testSignedTokensRequired(t *testing.T, b *bench) {
 	k, m := slotKeys("big", 0), newMark(9, "B")
 	former, next := a.newKeyFile(), a.newKeyFile()
 	a.rotateKeys(former)
-	good := a.Vouch(k, m)
+	good := a.SignToken(k, m)
 	show := func(token string) string {
 		a.overrideSignature = &token
 		defer func() { a.overrideSignature = nil }()
@@ -96,8 +96,8 @@ func testSignedTokensRequired(t *testing.T, b *bench) {
 	}
 	for what, token := range map[string]string{
 		"none": "", "no token": "x", "a wrong signature": good[:len(good)-8] + "AAAAAAAA",
-		"of a lower token": a.Vouch(k, newMark(8, "B")), "of another lease": a.Vouch(k, newMark(9, "C")), "of another slot": a.Vouch(slotKeys("big", 1), m),
-		"of somebody else": NewAuthority(t).Vouch(k, m),
+		"of a lower token": a.SignToken(k, newMark(8, "B")), "of another lease": a.SignToken(k, newMark(9, "C")), "of another slot": a.SignToken(slotKeys("big", 1), m),
+		"of somebody else": NewAuthority(t).SignToken(k, m),
 	} {
 		require.Equal(t, "untrusted", show(token), what)
 	}
@@ -106,7 +106,7 @@ func testSignedTokensRequired(t *testing.T, b *bench) {
 	a.rotateKeys(next, former)
 	require.Equal(t, "written", show(good), "both keys count")
 	require.Equal(t, "written", b.tryWrite(t, k, m))
-	fresh := a.Vouch(k, m)
+	fresh := a.SignToken(k, m)
 	a.rotateKeys(next)
 	require.Equal(t, "untrusted", show(good), "its key was removed")
 	require.Equal(t, "written", show(fresh))

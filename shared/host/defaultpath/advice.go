@@ -70,7 +70,7 @@ func Foreign(err error, instead string) error {
 
 // StartAuthority returns the command that starts the dev authority of an operator's
 // file, with its sidecar if none runs. It is empty when that one serves, or when the file is of another authority.
-func (p Places) StartAuthority(operatorFile string) string {
+func (p Paths) StartAuthority(operatorFile string) string {
 	file, err := filepath.Abs(operatorFile)
 	if err != nil || filepath.Base(file) != OperatorFile {
 		return ""

@@ -24,7 +24,7 @@ const (
 // DevAuthority is what a dev authority writes into its ReadyFile while it serves.
 type DevAuthority struct {
 	Nodes          string   `json:"nodes"`
-	People         string   `json:"people"`
+	OperatorAPI    string   `json:"people"`
 	Ops            string   `json:"ops"`
 	CA             string   `json:"ca"`
 	JoinTokenFile  string   `json:"join_token_file"`

@@ -25,23 +25,23 @@ const UserConfig = ".forgeyard.yaml"
 // ErrNoHome says that the environment names no directory for the user's files.
 var ErrNoHome = errors.New("neither XDG_STATE_HOME nor HOME is set to an absolute path")
 
-// Places are the default paths of the user whose environment it is. Use Of.
-type Places struct {
+// Paths are the default paths of the user whose environment it is. Use Of.
+type Paths struct {
 	environ  []string
 	usable   func(path string, mode uint32) bool
 	mayExist func(path string) bool
 }
 
 // Of returns the paths for an environment, in the form of os.Environ.
-func Of(environ []string) Places {
-	return Places{environ: environ, usable: canAccess, mayExist: mayFileExist}
+func Of(environ []string) Paths {
+	return Paths{environ: environ, usable: canAccess, mayExist: mayFileExist}
 }
 
 // Socket returns the socket of this machine's sidecar: what FORGEYARD_SOCKET names,
 // or else the first that is there and that this user may connect to, of the packaged
 // unit's and the user's own. When there is none it returns otherwise. It skips a dev
 // sidecar if the machine's unit is set up, or if the user has a team's operator file.
-func (p Places) Socket(otherwise string) string {
+func (p Paths) Socket(otherwise string) string {
 	if named := p.getenv(SocketVariable); named != "" {
 		return named
 	}
@@ -60,7 +60,7 @@ func (p Places) Socket(otherwise string) string {
 
 // userSocketPaths are in the user's runtime directory and, for a user who has none, such
 // as one in a container, in the state directory.
-func (p Places) userSocketPaths() []string {
+func (p Paths) userSocketPaths() []string {
 	var out []string
 	if dir := p.absDirFromEnv("XDG_RUNTIME_DIR"); dir != "" {
 		out = append(out, filepath.Join(dir, "forgeyard", "sidecar.sock"))
@@ -75,7 +75,7 @@ func (p Places) userSocketPaths() []string {
 // FORGEYARD_CONFIG names, or else the first that is readable of UserConfig and
 // SystemConfig. It is the file of the user's dev authority if FORGEYARD_SOCKET names
 // its sidecar, or if there is no other installation. It is empty when there is none.
-func (p Places) OperatorConfig() string {
+func (p Paths) OperatorConfig() string {
 	if named := p.getenv(ConfigVariable); named != "" {
 		return named
 	}
@@ -96,7 +96,7 @@ func (p Places) OperatorConfig() string {
 }
 
 // Dev returns the directory of the user's dev authority. It fails with ErrNoHome.
-func (p Places) Dev() (string, error) {
+func (p Paths) Dev() (string, error) {
 	dir, err := p.stateDir()
 	if err != nil {
 		return "", err
@@ -105,7 +105,7 @@ func (p Places) Dev() (string, error) {
 }
 
 // stateDir is for files that outlast a restart (XDG Base Directory Specification).
-func (p Places) stateDir() (string, error) {
+func (p Paths) stateDir() (string, error) {
 	if dir := p.absDirFromEnv("XDG_STATE_HOME"); dir != "" {
 		return filepath.Join(dir, "forgeyard"), nil
 	}
@@ -117,14 +117,14 @@ func (p Places) stateDir() (string, error) {
 
 // absDirFromEnv is the value of a variable that names one. A relative path is ignored,
 // as the XDG specification wants it.
-func (p Places) absDirFromEnv(name string) string {
+func (p Paths) absDirFromEnv(name string) string {
 	if dir := p.getenv(name); filepath.IsAbs(dir) {
 		return dir
 	}
 	return ""
 }
 
-func (p Places) getenv(name string) string {
+func (p Paths) getenv(name string) string {
 	for _, line := range p.environ {
 		if value, ok := strings.CutPrefix(line, name+"="); ok && value != "" {
 			return value

@@ -8,9 +8,9 @@ import (
 )
 
 // on is a machine with these files.
-func on(environ []string, files ...string) Places {
+func on(environ []string, files ...string) Paths {
 	exists := func(path string) bool { return slices.Contains(files, path) }
-	return Places{environ: environ, mayExist: exists, usable: func(path string, _ uint32) bool { return exists(path) }}
+	return Paths{environ: environ, mayExist: exists, usable: func(path string, _ uint32) bool { return exists(path) }}
 }
 
 func TestSocketIsTheFirstPlaceThatIsThere(t *testing.T) {

@@ -23,7 +23,7 @@ func (e *TakenError) Error() string {
 // process may write: su, cron and `docker exec` set no XDG_RUNTIME_DIR. Call withdraw
 // when the sidecar has stopped. It fails with a TakenError when another sidecar has the
 // first of these paths. It links no dev sidecar that Socket would skip.
-func (p Places) Publish(socket string) (withdraw func() error, err error) {
+func (p Paths) Publish(socket string) (withdraw func() error, err error) {
 	if socket, err = filepath.Abs(socket); err != nil {
 		return nil, err
 	}

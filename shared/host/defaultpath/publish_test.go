@@ -13,7 +13,7 @@ import (
 
 // user is somebody with directories of his own.
 type user struct {
-	defaultpath.Places
+	defaultpath.Paths
 	found string // where the others look for his sidecar
 }
 
@@ -58,10 +58,10 @@ func TestWhatIsPublishedIsFoundFromEveryTerminal(t *testing.T) {
 		t.Skip("this machine has a sidecar of its own, which is found first")
 	}
 	socket, _ := serve(t)
-	for _, started := range []defaultpath.Places{desktop, su} {
+	for _, started := range []defaultpath.Paths{desktop, su} {
 		withdraw, err := started.Publish(socket)
 		require.NoError(t, err)
-		for _, terminal := range []defaultpath.Places{desktop, su} {
+		for _, terminal := range []defaultpath.Paths{desktop, su} {
 			there, err := os.Readlink(terminal.Socket(""))
 			require.NoError(t, err)
 			require.Equal(t, socket, there)

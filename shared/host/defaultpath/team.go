@@ -19,11 +19,11 @@ var unitFiles = []string{
 	"/etc/systemd/system/forgeyard-sidecar.service.d",
 }
 
-func (p Places) isUnitSetUp() bool { return slices.ContainsFunc(unitFiles, p.mayExist) }
+func (p Paths) isUnitSetUp() bool { return slices.ContainsFunc(unitFiles, p.mayExist) }
 
 // hasTeam reports whether this user works with an installation other than a dev authority. Dev is then
 // used only by name: it has the same scopes, and would grant them beside their real holders.
-func (p Places) hasTeam() bool {
+func (p Paths) hasTeam() bool {
 	if p.isUnitSetUp() || p.usable(StatusSocket, mayWrite) {
 		return true
 	}
@@ -32,7 +32,7 @@ func (p Places) hasTeam() bool {
 }
 
 // findTeamConfig returns UserConfig or else SystemConfig. It is empty if this user can read neither.
-func (p Places) findTeamConfig() string {
+func (p Paths) findTeamConfig() string {
 	var candidates []string
 	home := cmp.Or(p.absDirFromEnv("HOME"), p.absDirFromEnv("USERPROFILE")) // Windows has the latter
 	if home != "" {
@@ -47,17 +47,17 @@ func (p Places) findTeamConfig() string {
 }
 
 // isHiddenDevSocket reports whether a socket is that of a dev sidecar which must not be found by itself.
-func (p Places) isHiddenDevSocket(socket string) bool {
+func (p Paths) isHiddenDevSocket(socket string) bool {
 	return p.isDevDir(authorityDirOf(socket)) && p.hasTeam()
 }
 
-func (p Places) isDevDir(dir string) bool {
+func (p Paths) isDevDir(dir string) bool {
 	return p.usable(filepath.Join(dir, AddressesFile), mayRead)
 }
 
 // namesTeamSidecar reports whether FORGEYARD_SOCKET names a sidecar that is not of dev. The unit's
 // socket does not count, because a command that finds no sidecar exports it.
-func (p Places) namesTeamSidecar() bool {
+func (p Paths) namesTeamSidecar() bool {
 	socket := p.getenv(SocketVariable)
 	return socket != "" && socket != UnitSocket && !p.isDevDir(authorityDirOf(socket))
 }

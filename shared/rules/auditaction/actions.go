@@ -12,8 +12,8 @@ const (
 	ScopeBlockedByLease = "scope-blocked-by-lease"
 	// ScopeBlocked says that a node has reported a grant that the store has lost.
 	ScopeBlocked = "scope-blocked"
-	// HistoryCut says that a data loss has closed the scope.
-	HistoryCut = "history-cut"
+	// DataLoss says that a data loss has closed the scope.
+	DataLoss = "history-cut"
 	// ScopeQuarantined says that the scope has gone to quarantine, for any cause.
 	ScopeQuarantined = "scope-quarantined"
 )

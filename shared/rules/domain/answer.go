@@ -15,7 +15,7 @@ func (s State) Answer(f Facts, q Message) (Change, Message, error) {
 	nonces, waits := map[Pattern]string{}, map[Pattern]string{}
 	for _, d := range q.Domains {
 		e.mergePeerClaim(q.From, d)
-		if d.Wish == Keep {
+		if d.Request == NoRequest {
 			continue
 		}
 		if why := e.decideDomainRequest(q, d); why != "" {
@@ -37,7 +37,7 @@ func (s State) Answer(f Facts, q Message) (Change, Message, error) {
 // says why there is none yet.
 func (e *stateEdit) decideDomainRequest(q Message, d Entry) (waits string) {
 	r, _ := e.Row(d.Pattern)
-	question := q.From + " " + string(d.Wish) + " " + d.Nonce
+	question := q.From + " " + string(d.Request) + " " + d.Nonce
 	switch {
 	case r.Site == e.Site && !r.Serves(e.Site):
 		return e.describeMissingResponse(r)
@@ -99,7 +99,7 @@ func (e *stateEdit) cedeToRequester(q Message, r Row, d Entry) (waits string) {
 	}
 	r.Generation = g
 	r.Standby = e.Site
-	if d.Wish == LetGo || d.Standby == "" && d.Site == q.From {
+	if d.Request == LetGo || d.Standby == "" && d.Site == q.From {
 		r.Standby = ""
 	}
 	e.putRowWithNewNonce(r)

@@ -34,7 +34,7 @@ func TestS6_ASiteWithoutAPartForgetsWhatItAskedWhenItAnswers(t *testing.T) {
 		To:      "north",
 		Founder: "east",
 		Domains: []domain.Entry{
-			{Claim: before, Restored: true, Wish: domain.New, Nonce: "restored"},
+			{Claim: before, Restored: true, Request: domain.New, Nonce: "restored"},
 		},
 	})
 	require.NoError(t, err)

@@ -164,7 +164,7 @@ func TestS14_NoMessageCausesAFalseDataLoss(t *testing.T) {
 			}
 		}
 		restore := func(marker domain.State) {
-			east.cutAt = east.cutAt.Add(time.Second)
+			east.dataLossAt = east.dataLossAt.Add(time.Second)
 			east.store(backup.ComeBack(east.facts(), marker))
 			backup = east.State
 		}

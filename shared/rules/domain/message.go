@@ -7,13 +7,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// Wish is the kind of request about one domain.
-type Wish string
+// RequestKind is the kind of request about one domain.
+type RequestKind string
 
 const (
-	Keep  Wish = ""       // raises and confirms nothing
-	New   Wish = "new"    // asks who owns the domain, and for a new generation
-	LetGo Wish = "let-go" // the same, and the site that is asked is no standby afterwards
+	NoRequest RequestKind = ""       // raises and confirms nothing
+	New       RequestKind = "new"    // asks who owns the domain, and for a new generation
+	LetGo     RequestKind = "let-go" // the same, and the site that is asked is no standby afterwards
 )
 
 // Message is a request or a response. It lists every domain that its sender knows, because the
@@ -45,9 +45,9 @@ type Entry struct {
 
 	Tied epoch.Generation `json:"tied,omitempty"` // Row.Tied, so that both sites alarm
 
-	Wish  Wish   `json:"wish,omitempty"`  // in a request
-	Nonce string `json:"nonce,omitempty"` // of a request with a Wish, and of the response to it
-	Waits string `json:"waits,omitempty"` // why a Wish has no response yet
+	Request RequestKind `json:"wish,omitempty"`  // in a request
+	Nonce   string      `json:"nonce,omitempty"` // of a request with a Wish, and of the response to it
+	Waits   string      `json:"waits,omitempty"` // why a Wish has no response yet
 }
 
 // Ask returns the request for another site. Asking stores nothing. With all, it also asks anew for
@@ -59,19 +59,19 @@ func (s State) Ask(f Facts, to string, all bool) (Message, error) {
 	}
 	m := s.buildMessage(f, to)
 	for i, r := range s.Rows {
-		if w := s.requestKindFor(r, to, all); w != Keep {
-			m.Domains[i].Wish, m.Domains[i].Nonce = w, r.Nonce
+		if w := s.requestKindFor(r, to, all); w != NoRequest {
+			m.Domains[i].Request, m.Domains[i].Nonce = w, r.Nonce
 		}
 	}
 	return m, nil
 }
 
-// Wishes reports whether the site has a request for another one, beyond exchanging claims.
-func (s State) Wishes(to string) bool {
-	return slices.ContainsFunc(s.Rows, func(r Row) bool { return s.requestKindFor(r, to, false) != Keep })
+// HasRequestFor reports whether the site has a request for another one, beyond exchanging claims.
+func (s State) HasRequestFor(to string) bool {
+	return slices.ContainsFunc(s.Rows, func(r Row) bool { return s.requestKindFor(r, to, false) != NoRequest })
 }
 
-func (s State) requestKindFor(r Row, to string, all bool) Wish {
+func (s State) requestKindFor(r Row, to string, all bool) RequestKind {
 	partner := r.Partner(s.Site) == to
 	switch {
 	case r.Restored.Has(to), partner && (r.Unconfirmed || r.Offered || (all && r.Site == to)):
@@ -79,7 +79,7 @@ func (s State) requestKindFor(r Row, to string, all bool) Wish {
 	case partner && r.Serves(s.Site) && (r.LetGo || (r.Handover.To != "" && r.Handover.To != to)):
 		return LetGo
 	}
-	return Keep
+	return NoRequest
 }
 
 func (s State) buildMessage(f Facts, to string) Message {

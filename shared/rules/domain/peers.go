@@ -58,7 +58,7 @@ func (s State) AddSite(f Facts, m Meeting) (Change, error) {
 		e.Site = m.Own
 		e.Founder = m.Own
 		e.Generation = f.Generation
-		e.CutAt = f.CutAt
+		e.DataLossAt = f.DataLossAt
 		e.putRowWithNewNonce(Row{Claim: Claim{Pattern: Rest, Site: m.Own, Generation: g}})
 	}
 	if err := e.addOrUpdatePeer(m); err != nil {
@@ -119,7 +119,7 @@ func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
 	e.Site = m.Own
 	e.Founder = m.Card.Founder
 	e.Generation = f.Generation
-	e.CutAt = f.CutAt
+	e.DataLossAt = f.DataLossAt
 	e.Peers = nil
 	e.Rows = nil
 	if err := cmp.Or(e.addOrUpdatePeer(m), e.checkMessage(a, true)); err != nil {

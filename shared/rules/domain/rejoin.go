@@ -19,7 +19,7 @@ func (s State) ComeBack(f Facts, lastSeen State) (Change, error) {
 	if !e.InUse() {
 		return e.toChange(), nil
 	}
-	hasLostData := lost || s.Missing != 0 || !s.CutAt.Equal(f.CutAt)
+	hasLostData := lost || s.Missing != 0 || !s.DataLossAt.Equal(f.DataLossAt)
 	blind := s.Missing != 0 || (hasLostData && !lost && lastSeen.Serial < s.Serial)
 	e.Serial = max(e.Serial, s.Missing)
 	e.Missing = 0
@@ -27,7 +27,7 @@ func (s State) ComeBack(f Facts, lastSeen State) (Change, error) {
 	e.appendStart(blind)
 	e.Starts++
 	e.Generation = f.Generation
-	e.CutAt = f.CutAt
+	e.DataLossAt = f.DataLossAt
 	if hasLostData {
 		e.Resumed = max(s.Serial, lastSeen.Serial)
 	}
@@ -61,7 +61,7 @@ func (s State) Lacks(lastSeen State, pausing bool) bool {
 // and used the same serials again. That is repaired during the expiry pause after the data loss,
 // because the site has granted nothing yet.
 func (s State) lacksSeenChange(lastSeen State, pausing bool) bool {
-	return lastSeen.Serial > s.Serial || (pausing && s.Resumed > 0 && lastSeen.Serial > s.Resumed && !lastSeen.CutAt.Equal(s.CutAt))
+	return lastSeen.Serial > s.Serial || (pausing && s.Resumed > 0 && lastSeen.Serial > s.Resumed && !lastSeen.DataLossAt.Equal(s.DataLossAt))
 }
 
 // generationForServing is the generation with which the site begins to serve r. Without a standby

@@ -19,17 +19,17 @@ const acme domain.Pattern = "acme/*"
 // site applies rules to its state.
 type site struct {
 	domain.State
-	t      *testing.T
-	name   string
-	now    time.Time
-	cutAt  time.Time
-	nonces int
-	events []domain.Action
+	t          *testing.T
+	name       string
+	now        time.Time
+	dataLossAt time.Time
+	nonces     int
+	events     []domain.Action
 }
 
 func (s *site) facts() domain.Facts {
 	s.nonces++
-	return domain.Facts{Now: s.now, Nonce: fmt.Sprint(s.name, s.nonces), Generation: 1, CutAt: s.cutAt, Silence: time.Minute}
+	return domain.Facts{Now: s.now, Nonce: fmt.Sprint(s.name, s.nonces), Generation: 1, DataLossAt: s.dataLossAt, Silence: time.Minute}
 }
 
 func (s *site) store(ch domain.Change, err error) {

@@ -22,10 +22,10 @@ type State struct {
 	Serial  uint64 `json:"serial"`  // counts the changes
 	Starts  uint64 `json:"starts"`  // counts how often the site came back (S4)
 
-	// Generation and CutAt are those of the authority when the site came back last. With others it
+	// Generation and DataLossAt are those of the authority when the site came back last. With others it
 	// has to come back again.
 	Generation epoch.Generation `json:"generation"`
-	CutAt      time.Time        `json:"cut_at"`
+	DataLossAt time.Time        `json:"cut_at"`
 	// Resumed is the Serial from which the site went on after that data loss.
 	Resumed uint64 `json:"resumed,omitempty"`
 
@@ -73,7 +73,7 @@ type Facts struct {
 	Now        time.Time
 	Nonce      string           // never used before
 	Generation epoch.Generation // of the authority
-	CutAt      time.Time        // of its last data loss
+	DataLossAt time.Time        // of its last data loss
 	Pausing    bool             // holders that the store forgot in a data loss may still act
 	Silence    time.Duration    // the longest that a holder of this site can act after its last heartbeat
 }

@@ -29,7 +29,7 @@ func Before(known []waitqueue.Waiter, s scope.Scope, w waitqueue.Waiter) []waitq
 	var out []waitqueue.Waiter
 	for _, other := range known {
 		if other.ID != w.ID && other.State == waitqueue.Waiting && other.Parked == "" && other.Key().Compare(w.Key()) < 0 &&
-			slices.ContainsFunc(other.Asks, func(a waitqueue.Ask) bool { return a.Scope == s && other.Takes(a) }) {
+			slices.ContainsFunc(other.ScopeRequests, func(a waitqueue.ScopeRequest) bool { return a.Scope == s && other.Takes(a) }) {
 			out = append(out, other)
 		}
 	}
@@ -70,7 +70,7 @@ func (d *pictureBuilder) buildPicture(requests []waitqueue.Waiter) Picture {
 	var p Picture
 	var found []candidate
 	for _, w := range requests {
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			if d.drawn[a.Scope] || !w.Takes(a) {
 				continue
 			}

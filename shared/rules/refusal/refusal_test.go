@@ -36,7 +36,7 @@ func (v *world) holds(job, name string) {
 func (v *world) waits(job string, names ...string) waitqueue.Waiter {
 	w := waitqueue.Waiter{ID: job, Holder: lease.Holder{ID: job}, Lineage: job, Purpose: lease.Work}
 	for _, name := range names {
-		w.Asks = append(w.Asks, waitqueue.Ask{Scope: custom(name), Units: 1})
+		w.ScopeRequests = append(w.ScopeRequests, waitqueue.ScopeRequest{Scope: custom(name), Units: 1})
 	}
 	w = w.Enqueue(time.Unix(int64(len(v.waiting)), 0).UTC(), time.Minute)
 	v.waiting = append(v.waiting, w)

@@ -8,17 +8,17 @@ import (
 	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
-// MostPromises is the maximum number of reservations of one scope that have not ended. Each new one
+// MaxReservations is the maximum number of reservations of one scope that have not ended. Each new one
 // is compared with all of them.
-const MostPromises = 1000
+const MaxReservations = 1000
 
 // Calendar holds the reservations and leases of one scope, loaded under its lock.
 type Calendar struct {
 	Capacity int
 	Overbook int // units that may be reserved beyond the capacity; hard reservations never are
-	// Promises are the reservations of the scope that are alive, with the freezes that cover it.
-	Promises []Reservation
-	Leases   []Lease
+	// Reservations are the reservations of the scope that are alive, with the freezes that cover it.
+	Reservations []Reservation
+	Leases       []Lease
 
 	LockDelay time.Duration // kept free between a lease and a hard reservation
 	Longest   time.Duration // a reservation may last; zero: no limit
@@ -46,8 +46,8 @@ func (c Calendar) Reserve(r Reservation, now time.Time) (Reservation, error) {
 	if err := c.checkFields(r, now); err != nil {
 		return r, err
 	}
-	if r.Kind == Units && len(c.aliveExcept(r.ID, now)) >= MostPromises {
-		return r, &InvalidError{"scope", r.On, fmt.Sprintf("a scope with fewer than %d reservations: release some, or wait until they are over", MostPromises)}
+	if r.Kind == Units && len(c.aliveExcept(r.ID, now)) >= MaxReservations {
+		return r, &InvalidError{"scope", r.On, fmt.Sprintf("a scope with fewer than %d reservations: release some, or wait until they are over", MaxReservations)}
 	}
 	if err := c.checkNoConflict(r, now); err != nil {
 		return r, err
@@ -154,7 +154,7 @@ func (c Calendar) checkNoConflict(r Reservation, now time.Time) error {
 // r: its own start, and each start of another inside it.
 func (c Calendar) peakUsageTimes(r Reservation, from time.Time) []time.Time {
 	out := []time.Time{from}
-	for _, p := range c.Promises {
+	for _, p := range c.Reservations {
 		if p.StartsAt.After(from) && r.coversTime(p.StartsAt) {
 			out = append(out, p.StartsAt)
 		}
@@ -196,7 +196,7 @@ func (c Calendar) usageAt(at, now time.Time, r Reservation) usage {
 
 func (c Calendar) aliveExcept(id string, now time.Time) []Reservation {
 	var out []Reservation
-	for _, p := range c.Promises {
+	for _, p := range c.Reservations {
 		p = c.InEffect(p, now)
 		if p.ID != id && p.State.Alive() {
 			out = append(out, p)

@@ -12,7 +12,7 @@ import (
 
 func TestConflictNamesTheOther(t *testing.T) {
 	t.Parallel()
-	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{softReservation("early", 1, 0, 2), softReservation("late", 1, 3, 5)}}
+	c := reservation.Calendar{Capacity: 1, Reservations: []reservation.Reservation{softReservation("early", 1, 0, 2), softReservation("late", 1, 3, 5)}}
 	var conflict *reservation.ConflictError
 	_, err := c.Reserve(softReservation("mine", 1, 2, 4), at(-1))
 	require.ErrorAs(t, err, &conflict)
@@ -87,7 +87,7 @@ func TestConsumedUnitsStayPromisedForTheirTime(t *testing.T) {
 func TestRenewalIsCheckedLikeANewReservation(t *testing.T) {
 	t.Parallel()
 	mine := softReservation("mine", 1, 0, 2)
-	c := reservation.Calendar{Capacity: 1, Longest: 5 * time.Hour, Promises: []reservation.Reservation{mine, softReservation("next", 1, 4, 5)}}
+	c := reservation.Calendar{Capacity: 1, Longest: 5 * time.Hour, Reservations: []reservation.Reservation{mine, softReservation("next", 1, 4, 5)}}
 	longer, err := c.Renew(mine, at(4), at(1))
 	require.NoError(t, err)
 	require.Equal(t, at(4), longer.ExpiresAt)
@@ -109,7 +109,7 @@ func TestRenewalIsCheckedLikeANewReservation(t *testing.T) {
 
 func TestAClosedScopeIsNotPromised(t *testing.T) {
 	t.Parallel()
-	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{drain("d", 5), freeze("f", "acme/*", 0, 3)}}
+	c := reservation.Calendar{Capacity: 1, Reservations: []reservation.Reservation{drain("d", 5), freeze("f", "acme/*", 0, 3)}}
 	var conflict *reservation.ConflictError
 	for _, taken := range []struct {
 		by string
@@ -130,10 +130,10 @@ func TestAClosedScopeIsNotPromised(t *testing.T) {
 func TestAScopeHasAThousandReservationsAtMost(t *testing.T) {
 	t.Parallel()
 	c := reservation.Calendar{Capacity: 1}
-	for i := range reservation.MostPromises {
-		c.Promises = append(c.Promises, softReservation(fmt.Sprint(i), 1, i+1, i+2))
+	for i := range reservation.MaxReservations {
+		c.Reservations = append(c.Reservations, softReservation(fmt.Sprint(i), 1, i+1, i+2))
 	}
-	late := softReservation("late", 1, reservation.MostPromises+1, reservation.MostPromises+2)
+	late := softReservation("late", 1, reservation.MaxReservations+1, reservation.MaxReservations+2)
 	var invalid *reservation.InvalidError
 	_, err := c.Reserve(late, at(0))
 	require.ErrorAs(t, err, &invalid)
@@ -146,21 +146,21 @@ func TestAScopeHasAThousandReservationsAtMost(t *testing.T) {
 
 func TestOverbookingNeedsThePolicyAndNeverTouchesHardPromises(t *testing.T) {
 	t.Parallel()
-	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{softReservation("first", 1, 0, 2)}}
+	c := reservation.Calendar{Capacity: 1, Reservations: []reservation.Reservation{softReservation("first", 1, 0, 2)}}
 	var conflict *reservation.ConflictError
 	_, err := c.Reserve(softReservation("second", 1, 0, 2), at(0))
 	require.ErrorAs(t, err, &conflict)
 	c.Overbook = 1
 	second, err := c.Reserve(softReservation("second", 1, 0, 2), at(0))
 	require.NoError(t, err)
-	c.Promises = append(c.Promises, second)
+	c.Reservations = append(c.Reservations, second)
 	_, err = c.Reserve(softReservation("third", 1, 0, 2), at(0))
 	require.ErrorAs(t, err, &conflict)
 	require.Len(t, conflict.With, 2)
 	for _, id := range []string{"first", "second"} {
 		require.Nil(t, c.Room(1, id, at(0)).Closed, "whoever comes first has it")
 	}
-	c.Promises = []reservation.Reservation{hard(softReservation("first", 1, 0, 2)), second}
+	c.Reservations = []reservation.Reservation{hard(softReservation("first", 1, 0, 2)), second}
 	require.Nil(t, c.Room(1, "first", at(0)).Closed)
 	require.Equal(t, "first", c.Room(1, "second", at(0)).Closed.ID)
 	_, err = c.Reserve(hard(softReservation("third", 1, 0, 2)), at(0))

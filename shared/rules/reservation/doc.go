@@ -21,7 +21,7 @@
 //     when it starts (TestEveryHardPromiseIsKept).
 //   - Only its owner can use an active reservation
 //     (TestFC80_AnActiveReservationKeepsItsUnitsForItsOwner).
-//   - A scope has at most MostPromises reservations that have not ended
+//   - A scope has at most MaxReservations reservations that have not ended
 //     (TestAScopeHasAThousandReservationsAtMost).
 //   - A renewal is checked like a new reservation
 //     (TestRenewalIsCheckedLikeANewReservation).

@@ -35,7 +35,7 @@ func TestDoubt_KeepsAReservationInForceAndStoresOnlyWhatIsCertain(t *testing.T) 
 			t.Parallel()
 			for _, r := range []reservation.Reservation{freeze("f", "acme/*", 4, 7), softReservation("r", 1, 4, 7)} {
 				r.State = pending
-				cal := reservation.Calendar{Capacity: 1, Doubt: c.doubt, Promises: []reservation.Reservation{r}}
+				cal := reservation.Calendar{Capacity: 1, Doubt: c.doubt, Reservations: []reservation.Reservation{r}}
 				require.Equal(t, c.inEffect, cal.InEffect(r, c.now).State)
 				require.Equal(t, c.inEffect == active, cal.Room(1, "", c.now).Closed != nil)
 				require.Equal(t, c.stored, cal.ToStore(r, c.now).State)

@@ -68,7 +68,7 @@ func TestEndedReservationStaysEnded(t *testing.T) {
 	released, err := softReservation("r", 1, 1, 3).Release("person:op2", "not needed", at(0))
 	require.NoError(t, err)
 	expired := softReservation("r", 1, 1, 3).At(at(3))
-	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{softReservation("r", 1, 1, 3)}}
+	c := reservation.Calendar{Capacity: 1, Reservations: []reservation.Reservation{softReservation("r", 1, 1, 3)}}
 	failed := c.Settle("blocked", at(3))[0]
 	states := map[reservation.State]bool{}
 	for _, r := range []reservation.Reservation{consumed, released, expired, failed} {
@@ -83,7 +83,7 @@ func TestEndedReservationStaysEnded(t *testing.T) {
 		require.ErrorAs(t, err, &ended, r.State)
 		require.Equal(t, r, r.At(at(9)))
 		require.Equal(t, r, r.Return("another", at(2)))
-		c.Promises = []reservation.Reservation{r}
+		c.Reservations = []reservation.Reservation{r}
 		require.Empty(t, c.Settle("", at(9)))
 	}
 	require.Len(t, states, 4, "each end")

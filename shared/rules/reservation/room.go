@@ -107,7 +107,7 @@ func (c Calendar) heldUnits() (units int) {
 }
 
 func (c Calendar) activeUnitsOf(id string, now time.Time) int {
-	for _, p := range c.Promises {
+	for _, p := range c.Reservations {
 		if p.ID == id && p.Kind == Units && c.InEffect(p, now).State == Active {
 			return p.Units
 		}
@@ -137,7 +137,7 @@ func (c Calendar) Next(now time.Time) time.Time {
 // that run out under it, or under a drain or freeze, end as Failed.
 func (c Calendar) Settle(closed string, now time.Time) []Reservation {
 	var out []Reservation
-	for _, before := range c.Promises {
+	for _, before := range c.Reservations {
 		r := c.ToStore(before, now)
 		if r.State == before.State {
 			continue
@@ -157,7 +157,7 @@ func (c Calendar) closedReasonAtExpiry(r Reservation, closed string) string {
 	if closed != "" {
 		return closed
 	}
-	for _, p := range c.Promises {
+	for _, p := range c.Reservations {
 		if p.State.Alive() && p.blocksUntilEndOf(r, r.ExpiresAt.Add(-1)) {
 			return p.String()
 		}

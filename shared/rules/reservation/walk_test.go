@@ -25,14 +25,14 @@ func TestNoInstantIsOverbooked(t *testing.T) {
 			got, err := c.Reserve(r, at(-1))
 			room := true
 			for h := from; at(h).Before(r.ExpiresAt); h++ {
-				all, firm := reservedAt(append(slices.Clone(c.Promises), r), at(h))
+				all, firm := reservedAt(append(slices.Clone(c.Reservations), r), at(h))
 				room = room && all <= c.Capacity+c.Overbook && firm <= c.Capacity
 			}
 			if (err == nil) != room {
 				t.Fatalf("room is %v, answer %v", room, err)
 			}
 			if err == nil {
-				c.Promises = append(c.Promises, got)
+				c.Reservations = append(c.Reservations, got)
 			}
 		}
 	})
@@ -95,7 +95,7 @@ func (w *walk) reserve(t *rapid.T) {
 	r := softReservation(fmt.Sprint(w.count), rapid.IntRange(1, w.Capacity).Draw(t, "units"), from, from+rapid.IntRange(1, 5).Draw(t, "hours"))
 	r.Hard = rapid.Bool().Draw(t, "hard")
 	if got, err := w.Reserve(r, w.now); err == nil {
-		w.Promises = append(w.Promises, got)
+		w.Reservations = append(w.Reservations, got)
 		w.ownerComes(t, got)
 	}
 }
@@ -112,12 +112,12 @@ func (w *walk) ownerComes(t *rapid.T, p reservation.Reservation) {
 }
 
 func (w *walk) renew(t *rapid.T) {
-	if len(w.Promises) == 0 {
+	if len(w.Reservations) == 0 {
 		return
 	}
-	i := rapid.IntRange(0, len(w.Promises)-1).Draw(t, "which")
-	if got, err := w.Renew(w.Promises[i], w.Promises[i].ExpiresAt.Add(time.Hour), w.now); err == nil {
-		w.Promises[i] = got
+	i := rapid.IntRange(0, len(w.Reservations)-1).Draw(t, "which")
+	if got, err := w.Renew(w.Reservations[i], w.Reservations[i].ExpiresAt.Add(time.Hour), w.now); err == nil {
+		w.Reservations[i] = got
 	}
 }
 
@@ -139,13 +139,13 @@ func (w *walk) grant(t *rapid.T, units int, consuming string) bool {
 		return false
 	}
 	l := reservation.Lease{ID: fmt.Sprint("l", w.count), Units: units, Since: w.now, MaxUntil: room.Until}
-	for i, p := range w.Promises {
+	for i, p := range w.Reservations {
 		if p.ID == consuming {
 			used, err := p.Consume(l.ID, w.now)
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.Promises[i], l.Promised = used, p.ExpiresAt
+			w.Reservations[i], l.Promised = used, p.ExpiresAt
 		}
 	}
 	w.Leases = append(w.Leases, l)
@@ -160,10 +160,10 @@ func (w *walk) anHourPasses(t *rapid.T) {
 		return !l.MaxUntil.IsZero() && !l.MaxUntil.Add(w.LockDelay).After(w.now)
 	})
 	for _, p := range w.Settle("", w.now) {
-		i := slices.IndexFunc(w.Promises, func(o reservation.Reservation) bool { return o.ID == p.ID })
-		w.Promises[i] = p
+		i := slices.IndexFunc(w.Reservations, func(o reservation.Reservation) bool { return o.ID == p.ID })
+		w.Reservations[i] = p
 	}
-	for _, p := range slices.Clone(w.Promises) {
+	for _, p := range slices.Clone(w.Reservations) {
 		w.ownerComes(t, p)
 	}
 }

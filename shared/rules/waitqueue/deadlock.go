@@ -34,7 +34,7 @@ func (w Waiter) In(cycle []string) bool {
 // AsksForSeveral reports whether w asks for several scopes or several units. Such a waiter can
 // be blocked by a holder that does not also block the waiters behind it.
 func (w Waiter) AsksForSeveral() bool {
-	return len(w.Asks) > 1 || slices.ContainsFunc(w.Asks, func(a Ask) bool { return a.Units > 1 })
+	return len(w.ScopeRequests) > 1 || slices.ContainsFunc(w.ScopeRequests, func(a ScopeRequest) bool { return a.Units > 1 })
 }
 
 // BlockingDeviceFunc returns a taken device without which w cannot be granted, or the zero scope.
@@ -105,7 +105,7 @@ func newWaitGraph(waiters []Waiter, held []lease.Lease, units func(scope.Scope) 
 		if w.Parked != "" { // it blocks nobody
 			continue
 		}
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			if w.Takes(a) {
 				g.queues[a.Scope] = append(g.queues[a.Scope], i)
 			}
@@ -145,7 +145,7 @@ func (g *waitGraph) removeUnblockedWaiters() (again bool) {
 		if g.removed[i] {
 			continue
 		}
-		isInQueue := w.Parked == "" && slices.ContainsFunc(w.Asks, w.Takes)
+		isInQueue := w.Parked == "" && slices.ContainsFunc(w.ScopeRequests, w.Takes)
 		if !isInQueue && g.blockingParty(i) == "" {
 			g.removeWaiter(i, heldByParty)
 			again = true
@@ -193,7 +193,7 @@ func (g *waitGraph) blockingParty(i int) string {
 	if w.Parked != "" {
 		return g.keepingParty(w)
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if !w.Takes(a) {
 			continue
 		}
@@ -223,7 +223,7 @@ func (g *waitGraph) excludesSharedRequest(w Waiter, sc scope.Scope) bool {
 
 // keepingParty names a party that still waits, and whose keep parks w. It returns "" if there is none.
 func (g *waitGraph) keepingParty(w Waiter) string {
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		for _, l := range g.byScope[a.Scope] {
 			if w.IsParkedByKeep(l) && g.remaining[l.Lineage] > 0 {
 				return l.Lineage

@@ -8,8 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// DeviceAsk asks for any one device that matches a selector. Make it with NewDeviceAsk, and read it with Wanted.
-type DeviceAsk struct {
+// DeviceRequest asks for any one device that matches a selector. Make it with NewDeviceRequest, and read it with Wanted.
+type DeviceRequest struct {
 	// Labels is the selector, if that has only equalities. Otherwise it is unmatchedLabels.
 	Labels device.Labels `json:"labels"`
 	// Selector is empty if Labels says it all.
@@ -23,18 +23,18 @@ type DeviceAsk struct {
 // Data 0.8: its stored waiters and digests have this text.
 const unmatchedLabels device.Labels = "labels that this replica can match: its release lacks selectors such as name!=value; upgrade all replicas"
 
-// NewDeviceAsk returns the ask for a device that is to get the lease with this id.
-func NewDeviceAsk(wanted device.Selector, leaseID string) DeviceAsk {
+// NewDeviceRequest returns the ask for a device that is to get the lease with this id.
+func NewDeviceRequest(wanted device.Selector, leaseID string) DeviceRequest {
 	if wanted.HasOnlyEqualities() {
-		return DeviceAsk{Labels: device.Labels(wanted), Lease: leaseID}
+		return DeviceRequest{Labels: device.Labels(wanted), Lease: leaseID}
 	}
-	return DeviceAsk{Labels: unmatchedLabels, Selector: wanted, Lease: leaseID}
+	return DeviceRequest{Labels: unmatchedLabels, Selector: wanted, Lease: leaseID}
 }
 
 // Wanted returns the selector that the device must match.
-func (a DeviceAsk) Wanted() device.Selector { return cmp.Or(a.Selector, device.Selector(a.Labels)) }
+func (a DeviceRequest) Wanted() device.Selector { return cmp.Or(a.Selector, device.Selector(a.Labels)) }
 
-// AsksForDevices reports whether the authority chooses the scopes of w. Its only Ask then names the
+// AsksForDevices reports whether the authority chooses the scopes of w. Its only ScopeRequest then names the
 // queue of its tenant's devices, and takes no unit.
 func (w Waiter) AsksForDevices() bool { return len(w.Devices) > 0 }
 
@@ -51,15 +51,15 @@ func (w Waiter) IsPeerOf(l lease.Lease) bool {
 	return isDeviceOfJob && l.Lineage == w.Lineage
 }
 
-// LeaseAsks returns an Ask for each lease that w gets. A device that is not chosen yet has the scope
+// LeaseRequests returns a ScopeRequest for each lease that w gets. A device that is not chosen yet has the scope
 // of the queue.
-func (w Waiter) LeaseAsks() []Ask {
+func (w Waiter) LeaseRequests() []ScopeRequest {
 	if !w.AsksForDevices() {
-		return w.Asks
+		return w.ScopeRequests
 	}
-	out := make([]Ask, len(w.Devices))
+	out := make([]ScopeRequest, len(w.Devices))
 	for i, d := range w.Devices {
-		out[i] = Ask{Scope: cmp.Or(d.Scope, w.Asks[0].Scope), Units: 1, Lease: d.Lease}
+		out[i] = ScopeRequest{Scope: cmp.Or(d.Scope, w.ScopeRequests[0].Scope), Units: 1, Lease: d.Lease}
 	}
 	return out
 }

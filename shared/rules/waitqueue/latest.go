@@ -50,7 +50,7 @@ func Latest(w Waiter, waiting []Waiter, aging time.Duration) Replacement {
 }
 
 func (w Waiter) canBeReplaced() bool {
-	reserved := slices.ContainsFunc(w.Asks, func(a Ask) bool { return a.Reservation != "" })
+	reserved := slices.ContainsFunc(w.ScopeRequests, func(a ScopeRequest) bool { return a.Reservation != "" })
 	return (w.Supersedable || w.Replaceable) && !reserved
 }
 
@@ -73,8 +73,8 @@ func (w Waiter) isSameWork(other Waiter) bool {
 		return false
 	}
 	theirs := other.Scopes()
-	isOnlyOurs := func(a Ask) bool { return !slices.Contains(theirs, a.Scope) }
-	return len(w.Asks) == len(theirs) && !slices.ContainsFunc(w.Asks, isOnlyOurs)
+	isOnlyOurs := func(a ScopeRequest) bool { return !slices.Contains(theirs, a.Scope) }
+	return len(w.ScopeRequests) == len(theirs) && !slices.ContainsFunc(w.ScopeRequests, isOnlyOurs)
 }
 
 // sharesPipelineWith reports whether the two requests are parts of one operation.

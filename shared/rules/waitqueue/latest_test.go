@@ -44,19 +44,19 @@ func TestLatestReplacesOnlyOlderVersionsOfTheSameWork(t *testing.T) {
 			o.Supersedable = true
 		}, arrived},
 		"the waiting one is parked":         {func(o, _ w) { o.Parked = "frozen" }, arrived},
-		"the waiting one has a reservation": {func(o, _ w) { o.Asks[0].Reservation = "R1" }, both},
+		"the waiting one has a reservation": {func(o, _ w) { o.ScopeRequests[0].Reservation = "R1" }, both},
 		"an heir waits":                     {func(o, _ w) { o.Heir = true }, both},
 		"an heir arrives":                   {func(_, n w) { n.Heir = true }, both},
 		"a pipeline waits for its keep":     {func(o, _ w) { o.Continues = true }, both},
 		"a pipeline needs its keep":         {func(_, n w) { n.IfKept = true }, both},
 		"a reconciler waits":                {func(o, _ w) { o.Purpose = lease.Reconcile }, both},
-		"the waiting one needs more scopes": {func(o, _ w) { o.Asks = append(o.Asks, askForOneUnit("db")) }, both},
-		"the new one needs more scopes":     {func(_, n w) { n.Asks = append(n.Asks, askForOneUnit("db")) }, both},
+		"the waiting one needs more scopes": {func(o, _ w) { o.ScopeRequests = append(o.ScopeRequests, askForOneUnit("db")) }, both},
+		"the new one needs more scopes":     {func(_, n w) { n.ScopeRequests = append(n.ScopeRequests, askForOneUnit("db")) }, both},
 		"sets that overlap": {func(o, n w) {
-			o.Asks, n.Asks = append(o.Asks, askForOneUnit("db")), append(n.Asks, askForOneUnit("cdn"))
+			o.ScopeRequests, n.ScopeRequests = append(o.ScopeRequests, askForOneUnit("db")), append(n.ScopeRequests, askForOneUnit("cdn"))
 		}, both},
 		"equal sets": {func(o, n w) {
-			o.Asks, n.Asks = append(o.Asks, askForOneUnit("db")), append(n.Asks, askForOneUnit("db"))
+			o.ScopeRequests, n.ScopeRequests = append(o.ScopeRequests, askForOneUnit("db")), append(n.ScopeRequests, askForOneUnit("db"))
 		}, arrived},
 		"jobs of one matrix":    {func(o, n w) { o.Lineage, n.Lineage = "ci-7/arm", "ci-7/amd" }, both},
 		"jobs of two pipelines": {func(o, n w) { o.Lineage, n.Lineage = "ci-7/arm", "ci-70/arm" }, arrived},

@@ -8,12 +8,12 @@ import (
 )
 
 // IsSet reports whether w asks for several scopes together. A set never passes another request.
-func (w Waiter) IsSet() bool { return len(w.Asks) > 1 }
+func (w Waiter) IsSet() bool { return len(w.ScopeRequests) > 1 }
 
 // PassUntil returns the time until which later requests may overtake w in the queue of a scope. It
 // returns the zero time if w may never be overtaken (DESIGN 3, Request 3).
 func (w Waiter) PassUntil(sc scope.Scope) time.Time {
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if a.Scope == sc && a.PassFor > 0 && w.IsSet() {
 			return w.Placed().Add(a.PassFor)
 		}
@@ -33,7 +33,7 @@ func (w Waiter) WhyKept(sc scope.Scope, now time.Time) string {
 	if !w.IsSet() || w.LetsPass(sc, now) {
 		return ""
 	}
-	text := fmt.Sprintf("waits for a set of %d scopes", len(w.Asks))
+	text := fmt.Sprintf("waits for a set of %d scopes", len(w.ScopeRequests))
 	if until := w.PassUntil(sc); !until.IsZero() {
 		return fmt.Sprintf("%s, and the time in which other jobs could pass it is over (pass_for: %s)", text, until.Sub(w.Placed()))
 	}

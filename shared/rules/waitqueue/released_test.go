@@ -34,34 +34,34 @@ func TestWaiter_IsStoredAsInRelease04(t *testing.T) {
 	require.NoError(t, err)
 	at := time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC)
 	w := waitqueue.Waiter{
-		ID:           "R",
-		Session:      "S",
-		Node:         "a",
-		Holder:       lease.Holder{Kind: lease.HolderRun, ID: "job"},
-		Origin:       lease.Origin{By: "kim"},
-		Purpose:      lease.Work,
-		Lineage:      "pipeline",
-		Mode:         lease.ModeLatest,
-		Priority:     2,
-		Ordinal:      42,
-		Supersedable: true,
-		Replaceable:  true,
-		Rollback:     true,
-		Heir:         true,
-		IfKept:       true,
-		Finishing:    true,
-		Live:         true,
-		Covered:      true,
-		Asks:         []waitqueue.Ask{{Scope: prod, Units: 1, Lease: "L", Expected: new(epoch.Epoch(6)), Reservation: "V", Override: "hotfix"}},
-		AskedAt:      at.Add(-time.Minute),
-		WaitUntil:    at.Add(time.Hour),
+		ID:            "R",
+		Session:       "S",
+		Node:          "a",
+		Holder:        lease.Holder{Kind: lease.HolderRun, ID: "job"},
+		Origin:        lease.Origin{By: "kim"},
+		Purpose:       lease.Work,
+		Lineage:       "pipeline",
+		Mode:          lease.ModeLatest,
+		Priority:      2,
+		Ordinal:       42,
+		Supersedable:  true,
+		Replaceable:   true,
+		Rollback:      true,
+		Heir:          true,
+		IfKept:        true,
+		Finishing:     true,
+		Live:          true,
+		Covered:       true,
+		ScopeRequests: []waitqueue.ScopeRequest{{Scope: prod, Units: 1, Lease: "L", Expected: new(epoch.Epoch(6)), Reservation: "V", Override: "hotfix"}},
+		AskedAt:       at.Add(-time.Minute),
+		WaitUntil:     at.Add(time.Hour),
 	}
 	w = w.Enqueue(at, time.Minute).ParkClosed(prod, lease.ScopeBlocked, "a lease has expired")
 
 	stored, err := json.Marshal(w)
 	require.NoError(t, err)
 	require.Equal(t, releasedWaiter, string(stored))
-	request, err := json.Marshal(w.Request(w.Asks[0]))
+	request, err := json.Marshal(w.Request(w.ScopeRequests[0]))
 	require.NoError(t, err)
 	require.Equal(t, releasedRequest, string(request))
 }

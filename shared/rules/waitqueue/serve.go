@@ -33,7 +33,7 @@ func ServeAt(now time.Time, waiters []Waiter, turn func(Waiter) Turn) {
 	kept := map[scope.Scope]bool{}       // scopes for which an earlier request still waits
 	impassable := map[scope.Scope]bool{} // the kept scopes where nobody may pass that request
 	for _, w := range sortedByQueueOrder(waiters) {
-		isBehindAnother := slices.ContainsFunc(w.Asks, func(a Ask) bool {
+		isBehindAnother := slices.ContainsFunc(w.ScopeRequests, func(a ScopeRequest) bool {
 			if !w.Takes(a) {
 				return false
 			}
@@ -49,7 +49,7 @@ func ServeAt(now time.Time, waiters []Waiter, turn func(Waiter) Turn) {
 		if outcome != Stays && outcome != Undecided {
 			continue
 		}
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			if !w.Takes(a) {
 				continue
 			}

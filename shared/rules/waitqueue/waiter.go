@@ -28,8 +28,8 @@ type Waiter struct {
 	Purpose lease.Purpose `json:"purpose"`
 	// Lineage names the operation that the request belongs to, over several holders. It is empty if there is none.
 	Lineage string `json:"lineage,omitempty"`
-	// Asks has at least one scope, and each only once. All are granted in one transaction, or none is.
-	Asks []Ask `json:"asks"`
+	// ScopeRequests has at least one scope, and each only once. All are granted in one transaction, or none is.
+	ScopeRequests []ScopeRequest `json:"asks"`
 	// Mode is what the request does to others when it arrives. It comes from the request, or else from the
 	// policies. It is queue, whatever they say, for a request for devices, and for one that demands a keep or
 	// finds one when it arrives.
@@ -76,7 +76,7 @@ type Waiter struct {
 
 	// Devices has an entry for each device that the authority is to choose; see AsksForDevices. The grant
 	// fills in their scopes. Only such a request has the next four fields, which are set when it arrives.
-	Devices []DeviceAsk `json:"devices,omitempty"`
+	Devices []DeviceRequest `json:"devices,omitempty"`
 	// Enclosed says that its job runs inside the hold of a device, as its sidecar knows.
 	Enclosed bool `json:"enclosed,omitempty"`
 	// Nested says that its operation had a lease whose holder may wait for it. It may then take a device that
@@ -112,7 +112,7 @@ type Waiter struct {
 	// and unless State is Waiting. A parked waiter keeps its position, and lets others pass. Parked, ParkedBy and
 	// ParkedFor change together, in Park and ParkClosed.
 	Parked string `json:"parked,omitempty"`
-	// ParkedBy is the scope of Asks that it is parked for. Until something changes there, its other scopes
+	// ParkedBy is the scope of ScopeRequests that it is parked for. Until something changes there, its other scopes
 	// need not know of the waiter.
 	ParkedBy scope.Scope `json:"parked_by,omitzero"`
 	// ParkedFor is the reason in Parked, for programs. It is empty while an heir waits for its operation.
@@ -128,8 +128,8 @@ type Waiter struct {
 	EndedAt time.Time `json:"ended_at"`
 }
 
-// Ask is a scope request: a number of units of one scope. Only GivenBackBy changes in the queue.
-type Ask struct {
+// ScopeRequest is a number of units of one scope. Only GivenBackBy changes in the queue.
+type ScopeRequest struct {
 	Scope scope.Scope `json:"scope"`
 	// Units is what the lease takes, after the policy was applied. 0: none, so it runs beside others.
 	Units int `json:"units"`
@@ -190,7 +190,7 @@ func (w Waiter) Continue(aging time.Duration) Waiter {
 }
 
 // Request is what the waiter asks of one of its scopes.
-func (w Waiter) Request(a Ask) lease.AcquireRequest {
+func (w Waiter) Request(a ScopeRequest) lease.AcquireRequest {
 	return lease.AcquireRequest{
 		Session:      w.Session,
 		LeaseID:      a.Lease,
@@ -218,12 +218,12 @@ func (w Waiter) Request(a Ask) lease.AcquireRequest {
 }
 
 // Takes reports whether w needs something of a scope that others could want.
-func (w Waiter) Takes(a Ask) bool { return a.Units > 0 || w.Purpose != lease.Work }
+func (w Waiter) Takes(a ScopeRequest) bool { return a.Units > 0 || w.Purpose != lease.Work }
 
 // Scopes lists the scopes that the waiter requests.
 func (w Waiter) Scopes() []scope.Scope {
-	out := make([]scope.Scope, len(w.Asks))
-	for i, a := range w.Asks {
+	out := make([]scope.Scope, len(w.ScopeRequests))
+	for i, a := range w.ScopeRequests {
 		out[i] = a.Scope
 	}
 	return out
@@ -274,11 +274,11 @@ func (w Waiter) Validate() error {
 	if w.Priority < 0 || w.Priority > MaxPriority {
 		return fmt.Errorf("priority %d: must be 0 to %d", w.Priority, MaxPriority)
 	}
-	if len(w.Asks) == 0 {
+	if len(w.ScopeRequests) == 0 {
 		return errors.New("asks: must name at least one scope")
 	}
 	named := map[scope.Scope]bool{}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if a.Units < 0 {
 			return fmt.Errorf("units %d of scope %s: must not be negative", a.Units, a.Scope)
 		}

@@ -20,8 +20,8 @@ const aging = time.Minute
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func newWaiter(id string, after time.Duration, priority int, requests ...waitqueue.Ask) waitqueue.Waiter {
-	return waitqueue.Waiter{ID: id, Priority: priority, Asks: requests}.Enqueue(start.Add(after), aging)
+func newWaiter(id string, after time.Duration, priority int, requests ...waitqueue.ScopeRequest) waitqueue.Waiter {
+	return waitqueue.Waiter{ID: id, Priority: priority, ScopeRequests: requests}.Enqueue(start.Add(after), aging)
 }
 
 func newScope(name string) scope.Scope {
@@ -32,11 +32,11 @@ func newScope(name string) scope.Scope {
 	return s
 }
 
-func askForUnits(name string, units int) waitqueue.Ask {
-	return waitqueue.Ask{Scope: newScope(name), Units: units}
+func askForUnits(name string, units int) waitqueue.ScopeRequest {
+	return waitqueue.ScopeRequest{Scope: newScope(name), Units: units}
 }
 
-func askForOneUnit(name string) waitqueue.Ask { return askForUnits(name, 1) }
+func askForOneUnit(name string) waitqueue.ScopeRequest { return askForUnits(name, 1) }
 
 // grantWhatFits serves the waiters from the free units, and returns those that
 // were granted. It does not change free.
@@ -46,12 +46,12 @@ func grantWhatFits(waiters []waitqueue.Waiter, free map[string]int) (granted []w
 		if w.Parked != "" {
 			return waitqueue.Passes
 		}
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			if left[a.Scope.Name()] < a.Units {
 				return waitqueue.Stays
 			}
 		}
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			left[a.Scope.Name()] -= a.Units
 		}
 		granted = append(granted, w)
@@ -151,7 +151,7 @@ func TestFC35_SetsNeverDeadlock(t *testing.T) {
 		}
 		var waiting, holding []waitqueue.Waiter
 		for i := range rapid.IntRange(1, 20).Draw(t, "waiters") {
-			var requests []waitqueue.Ask
+			var requests []waitqueue.ScopeRequest
 			for _, s := range rapid.SliceOfNDistinct(rapid.SampledFrom(scopes), 1, 4, rapid.ID).Draw(t, "set") {
 				requests = append(requests, askForUnits(s, rapid.IntRange(1, capacity[s]).Draw(t, "units")))
 			}
@@ -164,7 +164,7 @@ func TestFC35_SetsNeverDeadlock(t *testing.T) {
 			}
 			for _, g := range granted {
 				waiting = slices.DeleteFunc(waiting, func(w waitqueue.Waiter) bool { return w.ID == g.ID })
-				for _, a := range g.Asks {
+				for _, a := range g.ScopeRequests {
 					free[a.Scope.Name()] -= a.Units
 					if free[a.Scope.Name()] < 0 {
 						t.Fatalf("scope %s is over its capacity", a.Scope)
@@ -173,7 +173,7 @@ func TestFC35_SetsNeverDeadlock(t *testing.T) {
 			}
 			holding = append(holding, granted...)
 			i := rapid.IntRange(0, len(holding)-1).Draw(t, "release")
-			for _, a := range holding[i].Asks {
+			for _, a := range holding[i].ScopeRequests {
 				free[a.Scope.Name()] += a.Units
 			}
 			holding = slices.Delete(holding, i, i+1)

@@ -4,5 +4,5 @@ package wire
 // message each, and 20,000 leases with the longest texts take about 55 MB.
 const MaxAnswer = 64 << 20
 
-// MaxLetter is the size of the largest signed message of a site, in bytes: 1,000 domains and 10,000 ordinals.
-const MaxLetter = 16 << 20
+// MaxSiteMessage is the size of the largest signed message of a site, in bytes: 1,000 domains and 10,000 ordinals.
+const MaxSiteMessage = 16 << 20

@@ -47,7 +47,7 @@ type parts struct {
 	log        *zap.Logger
 	journal    *journal.Journal
 	gate       *gate.Gate
-	kept       *localapi.KeptReleases
+	kept       *localapi.StoredReleases
 	deliveries *egress.Deliveries
 	keeper     *keeper.Keeper
 	attempts   *once.Attempts
@@ -88,25 +88,25 @@ func (n *Node) openParts(name string, c *Cluster) *parts {
 
 	failures := undelivered.InMemory()
 	p.deliveries = &egress.Deliveries{Gate: p.gate, Clock: n.machine, Log: log, Failures: failures, Timeout: settleTimeout}
-	p.kept = &localapi.KeptReleases{Folder: storedrelease.In(dir), Effects: p.journal, Failures: failures, Gate: p.gate, Clock: n.machine, Log: log}
+	p.kept = &localapi.StoredReleases{Folder: storedrelease.In(dir), Effects: p.journal, Failures: failures, Gate: p.gate, Clock: n.machine, Log: log}
 	p.keeper, err = keeper.New(keeper.Config{
-		Node:          name,
-		BootID:        boot,
-		Budget:        budget,
-		Grace:         c.cfg.Grace,
-		SettleTimeout: settleTimeout,
-		Cache:         stored,
-		LockFile:      lease.LockFile{Device: 1, Inode: 1},
-		Gate:          p.gate,
-		Effects:       p.journal,
-		Clock:         n.machine,
-		Log:           log,
-		Registerer:    prometheus.NewRegistry(),
-		KeptReleases:  p.kept.Restore,
-		Alive:         observe.MayRun,
-		Children:      localapi.Children,
-		Kill:          localapi.KillCommand,
-		Search:        localapi.SearchProcesses,
+		Node:           name,
+		BootID:         boot,
+		Budget:         budget,
+		Grace:          c.cfg.Grace,
+		SettleTimeout:  settleTimeout,
+		Cache:          stored,
+		LockFile:       lease.LockFile{Device: 1, Inode: 1},
+		Gate:           p.gate,
+		Effects:        p.journal,
+		Clock:          n.machine,
+		Log:            log,
+		Registerer:     prometheus.NewRegistry(),
+		StoredReleases: p.kept.Restore,
+		Alive:          observe.MayRun,
+		Children:       localapi.Children,
+		Kill:           localapi.KillCommand,
+		Search:         localapi.SearchProcesses,
 	}, rand.Text())
 	require.NoError(t, err)
 	p.attempts, err = once.New(once.Config{Node: name, BootID: boot, Authority: n.link, Cache: stored, Clock: n.machine, Log: log})
@@ -138,30 +138,30 @@ func (n *Node) newLocalAPI(p *parts, cfg Config) *localapi.Server {
 		Intents:    egress.Intents{Node: p.name, Journal: p.journal, Confirmer: p.keeper, Log: p.log, TTL: lease.DefaultBudget().TTL},
 	})
 	return localapi.New(localapi.Config{
-		Node:          p.name,
-		Software:      "test",
-		MaxPause:      cfg.Grace,
-		Keeper:        p.keeper,
-		Effects:       journalEffects{p.journal},
-		Declared:      effects,
-		Keys:          p.attempts,
-		KeptReleases:  p.kept,
-		Deliveries:    p.deliveries,
-		BaseURLs:      p.proxy.BaseURLs,
-		Proxy:         p.proxy.Address,
-		Authority:     n.link,
-		CheckOwner:    n.link.CheckOwner,
-		Explain:       n.link.Explain,
-		ListDevices:   n.link.ListDevices,
-		Site:          n.link.Site,
-		Uplink:        func() string { return sidecartest.ReplicaAddress },
-		Tenants:       func() []string { return cfg.Tenants },
-		Clock:         n.machine,
-		Log:           p.log,
-		CountAdmitted: p.gate.CountAdmitted,
-		Term:          p.gate.Term,
-		AwaitVerdict:  p.gate.AwaitVerdict,
-		ListJobHolds:  p.gate.ListJobHolds,
+		Node:           p.name,
+		Software:       "test",
+		MaxPause:       cfg.Grace,
+		Keeper:         p.keeper,
+		Effects:        journalEffects{p.journal},
+		Declared:       effects,
+		Keys:           p.attempts,
+		StoredReleases: p.kept,
+		Deliveries:     p.deliveries,
+		BaseURLs:       p.proxy.BaseURLs,
+		Proxy:          p.proxy.Address,
+		Authority:      n.link,
+		CheckOwner:     n.link.CheckOwner,
+		Explain:        n.link.Explain,
+		ListDevices:    n.link.ListDevices,
+		Site:           n.link.Site,
+		Uplink:         func() string { return sidecartest.ReplicaAddress },
+		Tenants:        func() []string { return cfg.Tenants },
+		Clock:          n.machine,
+		Log:            p.log,
+		CountAdmitted:  p.gate.CountAdmitted,
+		Term:           p.gate.Term,
+		AwaitVerdict:   p.gate.AwaitVerdict,
+		ListJobHolds:   p.gate.ListJobHolds,
 
 		// A Node has no raw connections, confined jobs or ports, and it never stops.
 		Addresses:    func(ownership.Key) map[string]string { return nil },

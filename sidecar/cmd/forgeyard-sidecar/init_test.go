@@ -56,10 +56,10 @@ func TestInitWritesAConfigurationThatPassesTheCheck(t *testing.T) {
 	require.NoError(t, conffile.Load(&cfg, conffile.Sources{Path: dir + "/sidecar.yaml"}))
 	require.Equal(t, "007", cfg.Node)
 	require.Equal(t, sidecar.AuthorityConfig{
-		Addresses:     []string{"a.example:7400", "[::1]:7400"},
-		PeopleAddress: "a.example:7401",
-		CAFile:        dir + "/ca.pem",
-		JoinTokenFile: dir + "/join.token",
+		Addresses:          []string{"a.example:7400", "[::1]:7400"},
+		OperatorAPIAddress: "a.example:7401",
+		CAFile:             dir + "/ca.pem",
+		JoinTokenFile:      dir + "/join.token",
 	}, cfg.Authority)
 	require.Equal(t, []sidecar.ProviderConfig{{Name: "plans", URL: "https://plans.example/v1"}}, cfg.Providers)
 	token, err := conffile.ReadSecret(cfg.Authority.JoinTokenFile)
@@ -183,5 +183,5 @@ func TestFindConfig_FallsBackToTheInstalledFile(t *testing.T) {
 	cfg, err := loadConfig(findConfig(newRunCommand(nil), nil, dir+"/sidecar.yaml"))
 	require.NoError(t, err)
 	require.Equal(t, []string{"localhost:8400"}, cfg.Authority.Addresses)
-	require.Equal(t, "localhost:8401", cfg.Authority.PeopleAddress)
+	require.Equal(t, "localhost:8401", cfg.Authority.OperatorAPIAddress)
 }

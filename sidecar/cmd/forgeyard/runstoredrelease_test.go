@@ -31,7 +31,7 @@ func awaitReleaseFiles(t *testing.T, s *sidecartest.Sidecar, count int, minBytes
 	}, patience, 10*time.Millisecond)
 }
 
-func TestKeptRelease_HasTheSuccessOfARunThatIsKilledAfterwards(t *testing.T) {
+func TestStoredRelease_HasTheSuccessOfARunThatIsKilledAfterwards(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	p := startRun(t, s.Socket, []string{"--ordinal", "7"}, "bash", "-c", awaitUSR1)
@@ -52,7 +52,7 @@ func TestKeptRelease_HasTheSuccessOfARunThatIsKilledAfterwards(t *testing.T) {
 	awaitReleaseFiles(t, s, 0, 0)
 }
 
-func TestKeptRelease_HasItsCancelForEachLeaseOfTheJob(t *testing.T) {
+func TestStoredRelease_HasItsCancelForEachLeaseOfTheJob(t *testing.T) {
 	t.Parallel()
 	self, err := os.Executable()
 	require.NoError(t, err)

@@ -31,7 +31,7 @@ func TestAMistakeInACommandOfSitesIsNamedBeforeAnybodyIsAsked(t *testing.T) {
 	t.Parallel()
 	empty, large := filepath.Join(t.TempDir(), "empty"), filepath.Join(t.TempDir(), "large")
 	require.NoError(t, os.WriteFile(empty, []byte("\r\n"), 0o600))
-	require.NoError(t, os.WriteFile(large, []byte(strings.Repeat("a", wire.MaxLetter+1)), 0o600))
+	require.NoError(t, os.WriteFile(large, []byte(strings.Repeat("a", wire.MaxSiteMessage+1)), 0o600))
 	for line, want := range map[string]string{
 		"handover main.go root.go --to west --reason r":        `["main.go" "root.go"]: the shell has replaced a * by the names of files`,
 		"take-over internal/cli --down-since 14:02 --reason r": "the shell has replaced a *",

@@ -68,7 +68,7 @@ type App struct {
 	noRedirect bool           // the command is not retried at another site
 	outage     outagePolicy
 
-	unfound *defaultpath.Places // where a sidecar may still appear; nil if one is named or was found
+	unfound *defaultpath.Paths // where a sidecar may still appear; nil if one is named or was found
 }
 
 // Say tells users what happens to their command, in one line.

@@ -32,9 +32,9 @@ func (a *App) AuthorityConn(f func(grpc.ClientConnInterface) error) error {
 	if config == "" {
 		return newNoConfigError(defaultpath.SystemConfig)
 	}
-	at := Place{Site: operator.Site{File: config}}
+	at := SiteAddress{Site: operator.Site{File: config}}
 	if a.chosen != nil {
-		at = Place{Name: a.Site, Site: *a.chosen}
+		at = SiteAddress{Name: a.Site, Site: *a.chosen}
 	}
 	c, err := connectTo(at)
 	if err != nil {
@@ -46,7 +46,7 @@ func (a *App) AuthorityConn(f func(grpc.ClientConnInterface) error) error {
 }
 
 // connectTo prepares a client. Only the paths in the first file can count from the working directory.
-func connectTo(p Place) (*operator.Authority, error) {
+func connectTo(p SiteAddress) (*operator.Authority, error) {
 	connect := p.Connect
 	if p.Name == "" {
 		connect = func() (*operator.Authority, error) { return operator.Connect(p.File) }
@@ -58,10 +58,10 @@ func connectTo(p Place) (*operator.Authority, error) {
 	return c, nil
 }
 
-func (a *App) callAtOwningSite(at Place, f func(grpc.ClientConnInterface) error) error {
+func (a *App) callAtOwningSite(at SiteAddress, f func(grpc.ClientConnInterface) error) error {
 	outage := a.outage
 	a.outage = outagePolicy{} // calls that f makes by itself stay at its site
-	route := a.newRoute(at.At, func(s operator.Site) (string, error) { return s.Address, nil }, func(ctx context.Context, p Place) error {
+	route := a.newRoute(at.At, func(s operator.Site) (string, error) { return s.Address, nil }, func(ctx context.Context, p SiteAddress) error {
 		return withAuthority(p, func(c *operator.Authority) error { return outage.checkAuthorityOwns(ctx, c) })
 	})
 	for {
@@ -86,7 +86,7 @@ func (a *App) callAtOwningSite(at Place, f func(grpc.ClientConnInterface) error)
 	}
 }
 
-func withAuthority(p Place, f func(*operator.Authority) error) error {
+func withAuthority(p SiteAddress, f func(*operator.Authority) error) error {
 	c, err := connectTo(p)
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func withAuthority(p Place, f func(*operator.Authority) error) error {
 
 // leaveSiteIfDown returns the place to which a command is sent. It checks the site before that, so a
 // command that leaves has changed nothing.
-func (a *App) leaveSiteIfDown(route *Route, at Place, isList bool) Place {
+func (a *App) leaveSiteIfDown(route *Route, at SiteAddress, isList bool) SiteAddress {
 	ctx := context.Background()
 	if len(route.Others()) == 0 || route.checkAvailable(ctx, at) == nil {
 		return at

@@ -98,7 +98,7 @@ func (a *App) SidecarRoute(scopes ...string) *Route {
 		}
 		return absolutePath(s.Socket), nil
 	}
-	return a.newRoute(absolutePath(a.Socket), locate, func(ctx context.Context, p Place) error { return checkSidecarOwns(ctx, p.At, scopes) })
+	return a.newRoute(absolutePath(a.Socket), locate, func(ctx context.Context, p SiteAddress) error { return checkSidecarOwns(ctx, p.At, scopes) })
 }
 
 // checkSidecarOwns is the ownerCheck of jobs.

@@ -16,15 +16,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client/operator"
 )
 
-// Place is where a command reaches one site.
-type Place struct {
+// SiteAddress is where a command reaches one site.
+type SiteAddress struct {
 	Name string // under sites in the operator's file; empty: the file does not name it
 	At   string // the address of its authority, or the socket of its sidecar
 	operator.Site
 }
 
 // String names the place for users.
-func (p Place) String() string {
+func (p SiteAddress) String() string {
 	if p.Name == "" {
 		return "the site at " + p.At
 	}
@@ -33,7 +33,7 @@ func (p Place) String() string {
 
 // ownerCheck returns nil if the site of a place can do what a command asks for. It changes nothing
 // there. Its error is a gRPC status, or says why a site that responds is not the owner.
-type ownerCheck func(context.Context, Place) error
+type ownerCheck func(context.Context, SiteAddress) error
 
 // OwnerCheckTimeout is above the time that a sidecar gives its authority.
 const OwnerCheckTimeout = 3 * time.Second
@@ -61,8 +61,8 @@ func (a *App) newRoute(first string, locate func(operator.Site) (string, error),
 	return r
 }
 
-// findPlace returns the place of a site of the operator's file.
-func (r *Route) findPlace(name string) (p Place, err error) {
+// findSiteAddress returns the place of a site of the operator's file.
+func (r *Route) findSiteAddress(name string) (p SiteAddress, err error) {
 	if r.file == "" || name == "" {
 		return p, operator.ErrUnknownSite
 	}
@@ -73,20 +73,20 @@ func (r *Route) findPlace(name string) (p Place, err error) {
 	return p, err
 }
 
-// listPlaces returns the current place, and the others of the operator's file. It notes the sites
+// listSiteAddresses returns the current place, and the others of the operator's file. It notes the sites
 // that cannot be asked.
-func (r *Route) listPlaces() (current Place, others []Place) {
-	current = Place{At: r.current}
+func (r *Route) listSiteAddresses() (current SiteAddress, others []SiteAddress) {
+	current = SiteAddress{At: r.current}
 	if r.file == "" {
 		return current, nil
 	}
 	for _, name := range operator.SiteNames(r.file) {
-		switch p, err := r.findPlace(name); {
+		switch p, err := r.findSiteAddress(name); {
 		case err != nil:
 			r.results[name] = err.Error()
 		case p.At == r.current:
 			current = p
-		case !slices.ContainsFunc(others, func(o Place) bool { return o.At == p.At }):
+		case !slices.ContainsFunc(others, func(o SiteAddress) bool { return o.At == p.At }):
 			others = append(others, p)
 		}
 	}
@@ -94,22 +94,22 @@ func (r *Route) listPlaces() (current Place, others []Place) {
 }
 
 // Current returns the place at which the command is.
-func (r *Route) Current() Place {
-	current, _ := r.listPlaces()
+func (r *Route) Current() SiteAddress {
+	current, _ := r.listSiteAddresses()
 	return current
 }
 
 // Others returns the places of the operator's file, except the current one.
-func (r *Route) Others() []Place {
-	_, others := r.listPlaces()
+func (r *Route) Others() []SiteAddress {
+	_, others := r.listSiteAddresses()
 	return others
 }
 
 // HasVisited reports whether the command was sent to a place before.
-func (r *Route) HasVisited(p Place) bool { return slices.Contains(r.visited, p.At) }
+func (r *Route) HasVisited(p SiteAddress) bool { return slices.Contains(r.visited, p.At) }
 
 // MoveTo makes a place the current one.
-func (r *Route) MoveTo(p Place) {
+func (r *Route) MoveTo(p SiteAddress) {
 	r.current = p.At
 	if !r.HasVisited(p) {
 		r.visited = append(r.visited, p.At)
@@ -119,9 +119,9 @@ func (r *Route) MoveTo(p Place) {
 // Redirect returns the place of the site that a refusal names. Only the name is taken from the
 // refusal. With revisit, it may be one that was asked already. say gets the reason why a site of the
 // operator's file is not followed.
-func (r *Route) Redirect(name, refusal string, revisit bool, say func(string, ...any)) (Place, bool) {
+func (r *Route) Redirect(name, refusal string, revisit bool, say func(string, ...any)) (SiteAddress, bool) {
 	r.results[r.current] = refusal
-	p, err := r.findPlace(name)
+	p, err := r.findSiteAddress(name)
 	if err == nil && (p.At == r.current || r.HasVisited(p) && !revisit) {
 		err = fmt.Errorf("%s was asked already", p.At)
 	}
@@ -131,8 +131,8 @@ func (r *Route) Redirect(name, refusal string, revisit bool, say func(string, ..
 	return p, err == nil
 }
 
-// checkPlace runs the check with its timeout.
-func (r *Route) checkPlace(ctx context.Context, p Place) error {
+// checkSiteAddress runs the check with its timeout.
+func (r *Route) checkSiteAddress(ctx context.Context, p SiteAddress) error {
 	ctx, cancel := lookup.WithTimeout(ctx, OwnerCheckTimeout)
 	defer cancel()
 	err := r.check(ctx, p)
@@ -143,8 +143,8 @@ func (r *Route) checkPlace(ctx context.Context, p Place) error {
 }
 
 // checkAvailable returns why the site of a place is down, or nil if it responds, even with a refusal.
-func (r *Route) checkAvailable(ctx context.Context, p Place) error {
-	err := r.checkPlace(ctx, p)
+func (r *Route) checkAvailable(ctx context.Context, p SiteAddress) error {
+	err := r.checkSiteAddress(ctx, p)
 	s, isStatus := status.FromError(err)
 	if errors.Is(err, ErrNoResponse) || isStatus && slices.Contains([]codes.Code{codes.Unavailable, codes.Internal, codes.Unknown}, s.Code()) {
 		r.results[p.At] = s.Message()
@@ -160,16 +160,16 @@ func (r *Route) CheckCurrent(ctx context.Context) error { return r.checkAvailabl
 // FindOwner asks all other sites at once, and returns the first one that says that it is the owner.
 // Call it only while the current site is down: of two sites that both claim a scope, the other one
 // may be the one that is wrong.
-func (r *Route) FindOwner(ctx context.Context) (Place, bool) {
+func (r *Route) FindOwner(ctx context.Context) (SiteAddress, bool) {
 	others := r.Others()
 	errs := make([]error, len(others))
 	var checks sync.WaitGroup
 	for i, p := range others {
-		checks.Go(func() { errs[i] = r.checkPlace(ctx, p) })
+		checks.Go(func() { errs[i] = r.checkSiteAddress(ctx, p) })
 	}
 	checks.Wait()
 	if ctx.Err() != nil {
-		return Place{}, false
+		return SiteAddress{}, false
 	}
 	for i, p := range others {
 		r.results[p.At] = status.Convert(errs[i]).Message()
@@ -177,7 +177,7 @@ func (r *Route) FindOwner(ctx context.Context) (Place, bool) {
 	if owner := slices.Index(errs, nil); owner >= 0 {
 		return others[owner], true
 	}
-	return Place{}, false
+	return SiteAddress{}, false
 }
 
 // DescribeOutage says why the current site was left.
@@ -195,10 +195,10 @@ func (r *Route) DescribeTried() string {
 	if r.file == "" {
 		return ""
 	}
-	current, others := r.listPlaces()
+	current, others := r.listSiteAddresses()
 	for _, at := range r.visited {
-		if at != current.At && !slices.ContainsFunc(others, func(p Place) bool { return p.At == at }) {
-			others = append(others, Place{At: at})
+		if at != current.At && !slices.ContainsFunc(others, func(p SiteAddress) bool { return p.At == at }) {
+			others = append(others, SiteAddress{At: at})
 		}
 	}
 	var parts []string

@@ -9,7 +9,7 @@ import (
 )
 
 // findSocket sets the socket for a command without --socket.
-func (a *App) findSocket(p defaultpath.Places) {
+func (a *App) findSocket(p defaultpath.Paths) {
 	a.Socket = p.Socket("")
 	a.unfound = nil
 	if a.Socket == "" {

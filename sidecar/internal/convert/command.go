@@ -123,7 +123,7 @@ func (v *conversion) printResultAndNotes(a *cli.App, r plan.Result) error {
 		return err
 	}
 	for _, n := range r.Notes {
-		a.Say("%s: %s", n.Place, n.Text)
+		a.Say("%s: %s", n.Position, n.Text)
 	}
 	if len(r.Policy.Rules) == 0 {
 		a.Say("the files have no concurrency setting of %s that can be converted", v.system)

@@ -83,7 +83,7 @@ func skipEmptyFiles(p *plan.Plan, files []plan.File) (kept []plan.File) {
 		if contentLine.Match(f.Text) {
 			kept = append(kept, f)
 		} else {
-			p.Notef(plan.Place{File: f.Name, Line: 1}, "not converted: the file is empty, or has only comments; check that it is the right file")
+			p.Notef(plan.Position{File: f.Name, Line: 1}, "not converted: the file is empty, or has only comments; check that it is the right file")
 		}
 	}
 	return kept

@@ -257,7 +257,7 @@ func (d *Deliveries) DropFailuresOfEndedHolds() {
 			d.removeFailureWithHold(key)
 		}
 	}
-	d.Failures.KeepOnly(failed)
+	d.Failures.DeleteOthers(failed)
 }
 
 func (d *Deliveries) removeFailureWithHold(key ownership.Key) {

@@ -15,19 +15,19 @@ func checkSharedRequest(r node.Request) error {
 	}
 	const isForOwners = "give it to the job that deploys"
 	replacesOthers := r.Mode != "" && r.Mode != lease.ModeQueue && r.Mode != lease.ModeRejectNew
-	asks := append([]node.Ask{r.Ask}, r.More...)
-	hasAsk := func(such func(node.Ask) bool) bool { return slices.ContainsFunc(asks, such) }
+	asks := append([]node.ScopeRequest{r.ScopeRequest}, r.More...)
+	hasAsk := func(such func(node.ScopeRequest) bool) bool { return slices.ContainsFunc(asks, such) }
 	for _, option := range []struct {
 		isGiven      bool
 		name, advice string
 	}{
-		{hasAsk(func(a node.Ask) bool { return a.Labels != "" }), "any", "a device has one user at a time, so leave shared out"},
+		{hasAsk(func(a node.ScopeRequest) bool { return a.Labels != "" }), "any", "a device has one user at a time, so leave shared out"},
 		{r.Purpose != lease.Work, "the purpose " + string(r.Purpose), "a check needs the whole scope, so leave shared out"},
 		{replacesOthers, "the mode " + string(r.Mode), "use the mode queue or reject-new"},
-		{hasAsk(func(a node.Ask) bool { return a.Units > 1 }), "units", "ask for units without shared"},
+		{hasAsk(func(a node.ScopeRequest) bool { return a.Units > 1 }), "units", "ask for units without shared"},
 		{r.Ordinal != 0, "an ordinal", isForOwners},
-		{hasAsk(func(a node.Ask) bool { return a.Expected != nil }), "an expected version", isForOwners},
-		{hasAsk(func(a node.Ask) bool { return a.Reservation != "" }), "a reservation", isForOwners},
+		{hasAsk(func(a node.ScopeRequest) bool { return a.Expected != nil }), "an expected version", isForOwners},
+		{hasAsk(func(a node.ScopeRequest) bool { return a.Reservation != "" }), "a reservation", isForOwners},
 		{r.KeepFor > 0, "making a keep", isForOwners},
 		{r.Heir, "heir", isForOwners},
 	} {

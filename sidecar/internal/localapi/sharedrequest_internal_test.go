@@ -25,7 +25,7 @@ func TestCheckSharedRequest_RefusesTheOptionsOfAnOwner(t *testing.T) {
 		"heir":                  func(r *node.Request) { r.Heir = true },
 	} {
 		t.Run(want, func(t *testing.T) {
-			r := node.Request{Purpose: lease.Work, More: make([]node.Ask, 1)}
+			r := node.Request{Purpose: lease.Work, More: make([]node.ScopeRequest, 1)}
 			r.IfKept = true
 			r.Mode = lease.ModeRejectNew
 			r.Options.Shared = true

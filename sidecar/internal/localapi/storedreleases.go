@@ -27,14 +27,14 @@ const maxCancelAge = 23 * time.Hour
 
 var errOldCancel = errors.New("its cancel is so old that the journal may have forgotten the connections of that time")
 
-// CancelJournal is what KeptReleases needs of the journal.
+// CancelJournal is what StoredReleases needs of the journal.
 type CancelJournal interface {
 	streamRetractor
 	Flush(ctx context.Context) error
 }
 
-// KeptReleases takes the releases of runs whose sidecar was away when their command ended.
-type KeptReleases struct {
+// StoredReleases takes the releases of runs whose sidecar was away when their command ended.
+type StoredReleases struct {
 	Folder   storedrelease.Folder
 	Effects  CancelJournal
 	Failures *undelivered.Store
@@ -43,8 +43,8 @@ type KeptReleases struct {
 	Log      *zap.Logger
 }
 
-// Restore is keeper.Config.KeptReleases. It returns a release only when the journal has its cancel on disk.
-func (k *KeptReleases) Restore(holds []node.HoldRecord) map[ownership.Key]node.Ending {
+// Restore is keeper.Config.StoredReleases. It returns a release only when the journal has its cancel on disk.
+func (k *StoredReleases) Restore(holds []node.HoldRecord) map[ownership.Key]node.Ending {
 	endings := map[ownership.Key]node.Ending{}
 	for _, h := range holds {
 		key, _ := ownership.ParseKey(h.Key) // no file has the zero key
@@ -60,7 +60,7 @@ func (k *KeptReleases) Restore(holds []node.HoldRecord) map[ownership.Key]node.E
 }
 
 // restoreRelease returns nil if the hold has none.
-func (k *KeptReleases) restoreRelease(key ownership.Key, h node.HoldRecord, holds []node.HoldRecord) (*node.Ending, error) {
+func (k *StoredReleases) restoreRelease(key ownership.Key, h node.HoldRecord, holds []node.HoldRecord) (*node.Ending, error) {
 	encoded, err := k.Folder.Read(key)
 	if encoded == nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (k *KeptReleases) restoreRelease(key ownership.Key, h node.HoldRecord, hold
 
 // copyFailureOfRequest reports whether bytes were dropped under a scope of the request of h. A retry of the release
 // then finds that under its key.
-func (k *KeptReleases) copyFailureOfRequest(key ownership.Key, h node.HoldRecord, holds []node.HoldRecord) bool {
+func (k *StoredReleases) copyFailureOfRequest(key ownership.Key, h node.HoldRecord, holds []node.HoldRecord) bool {
 	for _, other := range holds {
 		otherKey, _ := ownership.ParseKey(other.Key) // the zero key has no failure
 		if failure := k.Failures.Find(otherKey); failure != nil && isOfRequest(h, other) {
@@ -125,7 +125,7 @@ func hasMember(h, member node.HoldRecord) bool {
 }
 
 // removeWithHolds deletes the files of a former sidecar, each when its hold has ended.
-func (k *KeptReleases) removeWithHolds(restored []node.Held) {
+func (k *StoredReleases) removeWithHolds(restored []node.Held) {
 	var keys []ownership.Key
 	for _, h := range restored {
 		keys = append(keys, h.Term.Key)
@@ -134,7 +134,7 @@ func (k *KeptReleases) removeWithHolds(restored []node.Held) {
 	k.Folder.RemoveOthers(keys)
 }
 
-func (k *KeptReleases) removeWithHold(key ownership.Key) {
+func (k *StoredReleases) removeWithHold(key ownership.Key) {
 	k.Gate.OnForget(key, func() { go k.Folder.Remove(key) }) // the keeper must not wait for the disk
 	if k.Gate.Term(key).State == "" {                        // it was forgotten before
 		k.Folder.Remove(key)
@@ -152,7 +152,7 @@ func (v *service) serveReleaseFile(ctx context.Context, conn epipeIgnoringConn) 
 	if err != nil {
 		return
 	}
-	kept := v.s.cfg.KeptReleases
+	kept := v.s.cfg.StoredReleases
 	file, err := kept.Folder.Open(key)
 	if err != nil {
 		kept.Log.Warn("a run cannot keep its release while the sidecar is away", zap.Stringer("scope", term.Scope), zap.Error(err))

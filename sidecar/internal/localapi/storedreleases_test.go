@@ -35,7 +35,7 @@ func (j *retractingJournal) RetractStreams(lease string, _, _ time.Time, _ strin
 func (j *retractingJournal) Flush(context.Context) error { return j.flushErr }
 
 // keepCancel returns the next sidecar of a run that was cancelled a while ago.
-func keepCancel(t *testing.T, key ownership.Key, ago time.Duration, journal *retractingJournal) *localapi.KeptReleases {
+func keepCancel(t *testing.T, key ownership.Key, ago time.Duration, journal *retractingJournal) *localapi.StoredReleases {
 	clock := clocktest.New(time.Unix(1e9, 0))
 	folder := storedrelease.In(t.TempDir())
 	file, err := folder.Open(key)
@@ -45,10 +45,10 @@ func keepCancel(t *testing.T, key ownership.Key, ago time.Duration, journal *ret
 	release, err := proto.Marshal(&pb.LocalReleaseRequest{CancelledAt: cancels})
 	require.NoError(t, err)
 	require.NoError(t, storedrelease.Write(file, key.Secret(), release))
-	return &localapi.KeptReleases{Folder: folder, Effects: journal, Failures: undelivered.InMemory(), Clock: clock, Log: zaptest.NewLogger(t)}
+	return &localapi.StoredReleases{Folder: folder, Effects: journal, Failures: undelivered.InMemory(), Clock: clock, Log: zaptest.NewLogger(t)}
 }
 
-func TestKeptReleases_CountACancelForTheLeasesOfItsJob(t *testing.T) {
+func TestStoredReleases_CountACancelForTheLeasesOfItsJob(t *testing.T) {
 	t.Parallel()
 	key, outer := ownership.NewKey(), ownership.NewKey().Secret()
 	holds := []node.HoldRecord{
@@ -65,7 +65,7 @@ func TestKeptReleases_CountACancelForTheLeasesOfItsJob(t *testing.T) {
 	require.Equal(t, []string{"outer", "own", "second scope", "later member"}, journal.leases)
 }
 
-func TestKeptReleases_AreIgnoredIfTheirCancelCannotCount(t *testing.T) {
+func TestStoredReleases_AreIgnoredIfTheirCancelCannotCount(t *testing.T) {
 	t.Parallel()
 	key := ownership.NewKey()
 	holds := []node.HoldRecord{{Lease: "own", Key: key.Secret()}}

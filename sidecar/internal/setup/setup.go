@@ -148,8 +148,8 @@ func (o Options) withValuesOf(config []byte) (_ Options, ok bool) {
 		Node      string
 		Providers []Provider
 		Authority struct {
-			Addresses     []string
-			PeopleAddress string `yaml:"people_address"`
+			Addresses          []string
+			OperatorAPIAddress string `yaml:"people_address"`
 		}
 	}
 	if yaml.Unmarshal(config, &file) != nil {
@@ -159,7 +159,7 @@ func (o Options) withValuesOf(config []byte) (_ Options, ok bool) {
 	o.Node = file.Node
 	o.Providers = file.Providers
 	o.Hosts = nil
-	_, o.OperatorPort, _ = net.SplitHostPort(file.Authority.PeopleAddress)
+	_, o.OperatorPort, _ = net.SplitHostPort(file.Authority.OperatorAPIAddress)
 	for _, address := range file.Authority.Addresses {
 		host, port, _ := net.SplitHostPort(address)
 		o.Hosts, o.NodePort = append(o.Hosts, host), port

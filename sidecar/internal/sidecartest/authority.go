@@ -173,7 +173,7 @@ func (a *Authority) Send(ctx context.Context, c node.Command, done func(lease.An
 
 func (a *Authority) runCommand(c *nodetest.Conn, ctx context.Context, cmd node.Command) (lease.Answer, error) {
 	if cmd.Acquire != nil {
-		for _, wanted := range cmd.Acquire.Asks {
+		for _, wanted := range cmd.Acquire.LeaseRequests {
 			if response, ok := a.rejections[wanted.Scope]; ok {
 				return response, nil
 			}

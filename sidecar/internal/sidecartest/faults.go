@@ -66,9 +66,9 @@ func (a *Authority) RevokeSession() {
 		ctx := context.Background()
 		admin := inmemory.Admin("test")
 		decision := inmemory.NodeDecision{Node: thisNode, Reason: "test"}
-		_, err := a.replica.People.RevokeNode(ctx, admin, decision)
+		_, err := a.replica.Operators.RevokeNode(ctx, admin, decision)
 		require.NoError(a.t, err)
-		require.NoError(a.t, a.replica.People.RestoreNode(ctx, admin, decision))
+		require.NoError(a.t, a.replica.Operators.RestoreNode(ctx, admin, decision))
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 // KeyRecord returns the record of an idempotency key, or the zero record.
 func (a *Authority) KeyRecord(n idempotency.Name) (found idempotency.Record) {
 	a.update(func() {
-		list, err := a.replica.People.Keys(context.Background(), inmemory.Admin("test"), inmemory.KeyQuery{})
+		list, err := a.replica.Operators.Keys(context.Background(), inmemory.Admin("test"), inmemory.KeyQuery{})
 		require.NoError(a.t, err)
 		for _, r := range list.Rows {
 			if r.Name == n {

@@ -23,7 +23,7 @@ type Operator struct {
 
 // ListLeases returns the leases of a scope that have not ended, newest first.
 func (o Operator) ListLeases(s scope.Scope) (leases []lease.Lease) {
-	list, err := o.Replica.People.Leases(context.Background(), inmemory.Admin(o.Name), inmemory.LeaseQuery{Scope: s.String()})
+	list, err := o.Replica.Operators.Leases(context.Background(), inmemory.Admin(o.Name), inmemory.LeaseQuery{Scope: s.String()})
 	require.NoError(o.T, err)
 	for _, row := range list.Rows {
 		leases = append(leases, row.Lease)
@@ -33,7 +33,7 @@ func (o Operator) ListLeases(s scope.Scope) (leases []lease.Lease) {
 
 // ListWaiters returns all waiting requests, as they are stored.
 func (o Operator) ListWaiters() (waiters []waitqueue.Waiter) {
-	list, err := o.Replica.People.Waiters(context.Background(), inmemory.Admin(o.Name), inmemory.WaiterQuery{})
+	list, err := o.Replica.Operators.Waiters(context.Background(), inmemory.Admin(o.Name), inmemory.WaiterQuery{})
 	require.NoError(o.T, err)
 	for _, row := range list.Rows {
 		waiters = append(waiters, row.Waiter)
@@ -47,7 +47,7 @@ func (o Operator) ForceRelease(s scope.Scope, reason string) {
 	leases := o.ListLeases(s)
 	require.NotEmpty(o.T, leases, "%s is not held", s)
 	for _, l := range leases {
-		o.requireAccepted(o.Replica.People.ForceRelease(context.Background(), inmemory.Admin(o.Name), inmemory.ForceRelease{
+		o.requireAccepted(o.Replica.Operators.ForceRelease(context.Background(), inmemory.Admin(o.Name), inmemory.ForceRelease{
 			CommandID: o.Replica.NewID(),
 			Scope:     s.String(),
 			Epoch:     l.Epoch,
@@ -62,8 +62,8 @@ func (o Operator) Reopen(s scope.Scope, outcome effect.State) {
 	ctx := context.Background()
 	r := o.Replica
 	admin := inmemory.Admin(o.Name)
-	o.requireAccepted(r.People.Reconcile(ctx, admin, inmemory.PersonClaim{CommandID: r.NewID(), Scope: s.String(), Reason: seen}))
-	evidence, err := r.People.Evidence(ctx, admin, s.String())
+	o.requireAccepted(r.Operators.Reconcile(ctx, admin, inmemory.OperatorClaim{CommandID: r.NewID(), Scope: s.String(), Reason: seen}))
+	evidence, err := r.Operators.Evidence(ctx, admin, s.String())
 	require.NoError(o.T, err)
 	found := inmemory.Finding{Reopen: true, Seen: seen}
 	for _, e := range evidence.Effects {
@@ -71,25 +71,25 @@ func (o Operator) Reopen(s scope.Scope, outcome effect.State) {
 			found.Resolutions = append(found.Resolutions, lease.Resolution{Effect: e.Effect.ID, Outcome: outcome, Seen: seen})
 		}
 	}
-	o.requireAccepted(r.People.Resolve(ctx, admin, r.NewID(), s.String(), found))
+	o.requireAccepted(r.Operators.Resolve(ctx, admin, r.NewID(), s.String(), found))
 }
 
 // Reserve requests a reservation from now on. The response may be a rejection.
 func (o Operator) Reserve(commandID, on, owner string, d time.Duration) lease.Answer {
-	request := inmemory.Promise{CommandID: commandID, On: on, Owner: owner, For: d, Why: "test"}
-	response, _, err := o.Replica.People.CreateReservation(context.Background(), inmemory.Admin(o.Name), request)
+	request := inmemory.ReservationRequest{CommandID: commandID, On: on, Owner: owner, For: d, Why: "test"}
+	response, _, err := o.Replica.Operators.CreateReservation(context.Background(), inmemory.Admin(o.Name), request)
 	require.NoError(o.T, err)
 	return response
 }
 
 // ReleaseReservation ends a reservation.
 func (o Operator) ReleaseReservation(id string) {
-	o.requireAccepted(o.Replica.People.ReleaseReservation(context.Background(), inmemory.Admin(o.Name), o.Replica.NewID(), id, "test"))
+	o.requireAccepted(o.Replica.Operators.ReleaseReservation(context.Background(), inmemory.Admin(o.Name), o.Replica.NewID(), id, "test"))
 }
 
 // CountReservations counts the reservations, with or without those that have ended.
 func (o Operator) CountReservations(withEnded bool) int {
-	list, err := o.Replica.People.Reservations(context.Background(), inmemory.Admin(o.Name), inmemory.PromiseQuery{Ended: withEnded})
+	list, err := o.Replica.Operators.Reservations(context.Background(), inmemory.Admin(o.Name), inmemory.ReservationQuery{Ended: withEnded})
 	require.NoError(o.T, err)
 	return len(list.Rows)
 }

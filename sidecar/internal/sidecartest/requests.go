@@ -111,7 +111,7 @@ func (l *Link) Evidence(ctx context.Context, scope string) (node.Evidence, error
 }
 
 // Waiting implements keeper.Link.
-func (l *Link) Waiting(ctx context.Context, request string) (node.Standing, error) {
+func (l *Link) Waiting(ctx context.Context, request string) (node.QueueStatus, error) {
 	return retry(ctx, l, (*nodetest.Conn).Waiting, request)
 }
 

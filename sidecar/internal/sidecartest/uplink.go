@@ -75,7 +75,7 @@ func (*memoryUplink) ReportRejectedWrites(context.Context, []stale.Total) ([]str
 	return nil, nil
 }
 
-func (*memoryUplink) Vouch(context.Context, ownership.Term) (string, time.Duration, error) {
+func (*memoryUplink) SignToken(context.Context, ownership.Term) (string, time.Duration, error) {
 	return "", 0, errors.ErrUnsupported
 }
 

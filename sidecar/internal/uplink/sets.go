@@ -83,19 +83,19 @@ func fromSet(m *pb.LeaseSet) (node.Set, error) {
 	return set, nil
 }
 
-func (u *Uplink) Waiting(ctx context.Context, request string) (node.Standing, error) {
+func (u *Uplink) Waiting(ctx context.Context, request string) (node.QueueStatus, error) {
 	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Waiting{Waiting: &pb.WaitingQuery{Request: request}}})
 	if err != nil {
-		return node.Standing{}, fmt.Errorf("ask who goes first: %w", err)
+		return node.QueueStatus{}, fmt.Errorf("ask who goes first: %w", err)
 	}
 	if down.GetWaiting() == nil {
-		return node.Standing{}, fmt.Errorf("ask who goes first: %w", unexpectedResponseError(down))
+		return node.QueueStatus{}, fmt.Errorf("ask who goes first: %w", unexpectedResponseError(down))
 	}
 	return fromWaiting(down.GetWaiting())
 }
 
-func fromWaiting(m *pb.Waiting) (node.Standing, error) {
-	out := node.Standing{
+func fromWaiting(m *pb.Waiting) (node.QueueStatus, error) {
+	out := node.QueueStatus{
 		State:  waitqueue.State(m.GetState()),
 		Reason: lease.Reason(m.GetReason()),
 		Detail: m.GetDetail(),

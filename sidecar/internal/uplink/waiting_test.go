@@ -37,10 +37,10 @@ func TestARequestForSeveralScopesIsOneCommand(t *testing.T) {
 				Request: "r1",
 				Wait:    time.Minute,
 				Holder:  lease.Holder{Kind: lease.HolderRun, ID: "7"},
-				Asks: []node.LeaseAsk{
-					{Ask: node.Ask{Scope: prod, Expected: &seen}, Lease: "l1"}, {Ask: node.Ask{Scope: fleet, Units: 3}, Lease: "l2"},
+				LeaseRequests: []node.LeaseRequest{
+					{ScopeRequest: node.ScopeRequest{Scope: prod, Expected: &seen}, Lease: "l1"}, {ScopeRequest: node.ScopeRequest{Scope: fleet, Units: 3}, Lease: "l2"},
 				},
-				Manner: node.Manner{Mode: lease.ModeCancelPrevious, Priority: 2, Ordinal: 9, Lineage: "flow-1", Operation: "deploy", Patient: true, Heir: true},
+				BasicOptions: node.BasicOptions{Mode: lease.ModeCancelPrevious, Priority: 2, Ordinal: 9, Lineage: "flow-1", Operation: "deploy", Patient: true, Heir: true},
 			},
 		})
 	})
@@ -99,7 +99,7 @@ func TestASetSaysHowRequestsStand(t *testing.T) {
 	require.Equal(t, waitqueue.Left, set.got.Waiting[0].State)
 	require.Equal(t, lease.ReplacedByNewer, set.got.Waiting[0].Reason)
 
-	poll := call(func() (node.Standing, error) { return f.Waiting(t.Context(), "r2") })
+	poll := call(func() (node.QueueStatus, error) { return f.Waiting(t.Context(), "r2") })
 	asked = s.frame()
 	require.Equal(t, "r2", asked.GetWaiting().GetRequest())
 	s.answer(&pb.DownFrame{

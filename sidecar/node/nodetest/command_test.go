@@ -75,10 +75,10 @@ func TestCommand_KeepsEveryFieldOnTheWire(t *testing.T) {
 func TestCommand_KeepsEveryFieldOfTheJobOfACheck(t *testing.T) {
 	requireFieldsArrive(t, func(f *filler) (any, any) {
 		job := &node.Request{}
-		for _, field := range []any{&job.Ask, &job.More, &job.Purpose, &job.Wait, &job.Manner} {
+		for _, field := range []any{&job.ScopeRequest, &job.More, &job.Purpose, &job.Wait, &job.BasicOptions} {
 			f.fillValue(reflect.ValueOf(field).Elem())
 		}
-		check := &node.AcquireCommand{Asks: []node.LeaseAsk{{Ask: node.Ask{Scope: job.Scope}}}}
+		check := &node.AcquireCommand{LeaseRequests: []node.LeaseRequest{{ScopeRequest: node.ScopeRequest{Scope: job.Scope}}}}
 		check.CheckFor = job
 		return *job, sendCommand(t, node.Command{Acquire: check})
 	})

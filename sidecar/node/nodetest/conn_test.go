@@ -66,10 +66,10 @@ func (c *connectedNode) acquireScope(t *testing.T, request string) lease.Answer 
 	sc, err := scope.Parse("acme/environment:billing")
 	require.NoError(t, err)
 	return c.runCommand(t, node.Command{Acquire: &node.AcquireCommand{
-		Request: request,
-		Holder:  lease.Holder{Kind: lease.HolderRun, ID: "job"},
-		Wait:    time.Minute,
-		Asks:    []node.LeaseAsk{{Ask: node.Ask{Scope: sc}, Lease: c.at.NewID()}},
+		Request:       request,
+		Holder:        lease.Holder{Kind: lease.HolderRun, ID: "job"},
+		Wait:          time.Minute,
+		LeaseRequests: []node.LeaseRequest{{ScopeRequest: node.ScopeRequest{Scope: sc}, Lease: c.at.NewID()}},
 	}})
 }
 
@@ -114,7 +114,7 @@ func TestTheReplicaEndsAConnection(t *testing.T) {
 	cfg := newConfig()
 	r := startReplica(t, cfg)
 	revoked, restored := connectNode(t, r, "revoked"), connectNode(t, r, "restored")
-	_, err := r.People.RevokeNode(t.Context(), inmemory.Admin("ada"), inmemory.NodeDecision{Node: "revoked", Reason: "stolen"})
+	_, err := r.Operators.RevokeNode(t.Context(), inmemory.Admin("ada"), inmemory.NodeDecision{Node: "revoked", Reason: "stolen"})
 	require.NoError(t, err)
 	r.Sweep(t.Context())
 	require.True(t, revoked.dropped)

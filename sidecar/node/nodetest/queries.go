@@ -32,9 +32,9 @@ func (c *Conn) Confirm(ctx context.Context, q node.Confirmation) (lease.Answer, 
 }
 
 // Waiting returns the queue position of a request.
-func (c *Conn) Waiting(ctx context.Context, request string) (node.Standing, error) {
+func (c *Conn) Waiting(ctx context.Context, request string) (node.QueueStatus, error) {
 	if c.closed {
-		return node.Standing{}, ErrClosed
+		return node.QueueStatus{}, ErrClosed
 	}
 	p, err := c.replica.Nodes.Waiting(ctx, c.caller, c.session, request)
 	return toQueuePosition(p), toNodeError(err)

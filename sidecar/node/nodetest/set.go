@@ -31,7 +31,7 @@ func (c *Conn) FetchSet(ctx context.Context, session, nonce string, known, reque
 		History:   got.History,
 		Leases:    mapSlice(got.Leases, func(l lease.Lease) node.SetLease { return toSetLease(l, got.Now) }),
 		Owed:      mapSlice(got.Owed, roundTripLease),
-		Waiting:   mapSlice(got.Waiters, func(w waitqueue.Waiter) node.Standing { return toQueuePosition(inmemory.Place{Waiter: w}) }),
+		Waiting:   mapSlice(got.Waiters, func(w waitqueue.Waiter) node.QueueStatus { return toQueuePosition(inmemory.QueuedRequest{Waiter: w}) }),
 	}
 	for _, e := range got.Ended {
 		set.Ended = append(set.Ended, node.Ended{Lease: roundTripLease(e.Lease), Successor: e.SuccessorSummary()})
@@ -53,9 +53,9 @@ func roundTripLease(l lease.Lease) lease.Lease {
 	return l
 }
 
-func toQueuePosition(p inmemory.Place) node.Standing {
+func toQueuePosition(p inmemory.QueuedRequest) node.QueueStatus {
 	w := p.Waiter
-	out := node.Standing{
+	out := node.QueueStatus{
 		Place:  ownership.Place{Request: w.ID, Position: p.Position, Parked: w.Parked, ParkedFor: w.ParkedFor, Usual: p.Usual},
 		State:  w.State,
 		Reason: w.Reason,

@@ -68,7 +68,7 @@ func TestRun_ContinuesAfterEachStep(t *testing.T) {
 			in.moveAndKill(at)
 			if serves == "file" {
 				require.NoError(t, in.serveFile())
-				require.False(t, in.last.Cut)
+				require.False(t, in.last.MayHaveLostData)
 			} else {
 				require.ErrorIs(t, in.serveFile(), move.ErrMoved)
 			}
@@ -120,7 +120,7 @@ func TestRun_KeepsThePauseOfADataLoss(t *testing.T) {
 	st, err := in.servePostgres()
 	require.NoError(t, err)
 	require.True(t, st.Pausing)
-	require.True(t, in.last.CutAt.Equal(st.CutAt))
+	require.True(t, in.last.DataLossAt.Equal(st.DataLossAt))
 	require.Equal(t, in.last.DataLoss, st.DataLoss)
 }
 

@@ -25,7 +25,7 @@ import (
 type installation struct {
 	t                 *testing.T
 	file, marker, url string
-	last              store.Standing // of the last start on the file
+	last              store.ReplicaStatus // of the last start on the file
 
 	// The next move passes its ends through these, if they are set.
 	wrapSource func(move.Source) move.Source
@@ -52,7 +52,7 @@ func newIncarnation() store.Incarnation {
 }
 
 func (in *installation) openFile() (*sqlite.Store, error) {
-	return sqlitetest.Open(in.t.Context(), sqlite.Config{Path: in.file, MemoryPath: in.marker, Clock: clock.System(), MaxTTL: time.Minute})
+	return sqlitetest.Open(in.t.Context(), sqlite.Config{Path: in.file, MarkerPath: in.marker, Clock: clock.System(), MaxTTL: time.Minute})
 }
 
 // serveFile starts on the file as an authority does, and stops.
@@ -65,16 +65,16 @@ func (in *installation) serveFile() error {
 	if err := s.CheckAuthority(in.t.Context()); err != nil {
 		return err
 	}
-	in.last, err = s.Enlist(in.t.Context(), newIncarnation())
+	in.last, err = s.RegisterReplica(in.t.Context(), newIncarnation())
 	return err
 }
 
 // servePostgres is serveFile for the database.
-func (in *installation) servePostgres() (store.Standing, error) {
-	s, err := postgres.Open(in.t.Context(), postgres.Config{URL: in.url, MemoryPath: in.marker, MaxPause: time.Minute})
+func (in *installation) servePostgres() (store.ReplicaStatus, error) {
+	s, err := postgres.Open(in.t.Context(), postgres.Config{URL: in.url, MarkerPath: in.marker, MaxPause: time.Minute})
 	require.NoError(in.t, err)
 	defer s.Close()
-	return s.Enlist(in.t.Context(), newIncarnation())
+	return s.RegisterReplica(in.t.Context(), newIncarnation())
 }
 
 // requireCleanRestart checks that the first start on Postgres suspects nothing, and repeats no epoch.
@@ -84,7 +84,7 @@ func (in *installation) requireCleanRestart() {
 	require.NoError(in.t, err)
 	require.True(in.t, st.Verified)
 	require.False(in.t, st.Pausing)
-	require.Equal(in.t, in.last.CutAt.UnixMicro(), st.CutAt.UnixMicro(), "paused jobs resume only under the same history token")
+	require.Equal(in.t, in.last.DataLossAt.UnixMicro(), st.DataLossAt.UnixMicro(), "paused jobs resume only under the same history token")
 	require.Greater(in.t, st.Generation, in.last.Generation)
 	require.Equal(in.t, in.last.Identity.System, in.queryPostgres(`SELECT id FROM authority`))
 }
@@ -96,7 +96,7 @@ func (in *installation) move() (string, error) {
 		return "", err
 	}
 	defer from.Close()
-	to, err := postgres.OpenMoveTarget(in.t.Context(), postgres.Config{URL: in.url, MemoryPath: in.marker})
+	to, err := postgres.OpenMoveTarget(in.t.Context(), postgres.Config{URL: in.url, MarkerPath: in.marker})
 	require.NoError(in.t, err)
 	defer to.Close()
 	if in.wrapSource != nil {

@@ -129,7 +129,7 @@ func (o Options) renderConfig(admin access.Token) ([]byte, error) {
 	err = t.Execute(&out, struct {
 		Options
 		Person                      access.Token
-		File, StorePath, MemoryPath string
+		File, StorePath, MarkerPath string
 	}{o, admin, o.In(ConfigFile), filepath.Join(o.DataDir, "store", "authority.db"), filepath.Join(o.DataDir, "memory", markerFile)})
 	return out.Bytes(), err
 }

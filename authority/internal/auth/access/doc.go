@@ -14,5 +14,5 @@
 //     (TestReplaceRemovesATokenUnlessTheDirectoryIsInvalid).
 //   - A node is told which tenants and patterns it may use, because they are its own.
 //
-// Not guaranteed: that a Person which was looked up before Replace loses its rights.
+// Not guaranteed: that an Operator which was looked up before Replace loses its rights.
 package access

@@ -19,7 +19,7 @@ func tokenWithGrants(name string, grants ...access.Grant) access.Token {
 	return t
 }
 
-func personOf(t *testing.T, tok access.Token) access.Person {
+func operatorOf(t *testing.T, tok access.Token) access.Operator {
 	t.Helper()
 	users, err := access.NewUsers([]access.Token{tok})
 	require.NoError(t, err)
@@ -37,7 +37,7 @@ func parseScope(t *testing.T, text string) scope.Scope {
 
 func TestAGrantMustCoverTheWholePattern(t *testing.T) {
 	t.Parallel()
-	p := personOf(t, tokenWithGrants("p", grantOn(access.ForceRelease, "acme/environment:Staging-*", "beta/*", "acme/device:a*z")))
+	p := operatorOf(t, tokenWithGrants("p", grantOn(access.ForceRelease, "acme/environment:Staging-*", "beta/*", "acme/device:a*z")))
 	for text, may := range map[string]bool{
 		"acme/environment:staging-1":    true,
 		"acme/environment:STAGING-1":    true,
@@ -68,7 +68,7 @@ func TestRolesOfOneGrantDoNotReachTheScopesOfAnother(t *testing.T) {
 	t.Parallel()
 	tok := token("p", "p", access.Read)
 	tok.Grants = []access.Grant{grantOn(access.ForceRelease, "beta/device:*"), grantOn(access.Admin, "acme/custom:*", "gamma/custom:a*", "gamma/custom:ab*")}
-	p := personOf(t, tok)
+	p := operatorOf(t, tok)
 	require.True(t, p.Reads(parseScope(t, "acme/device:1")))
 	require.False(t, p.Reads(parseScope(t, "beta/device:1")))
 	require.Error(t, p.MayOn(access.ForceRelease, "acme/device:1"))
@@ -80,16 +80,16 @@ func TestRolesOfOneGrantDoNotReachTheScopesOfAnother(t *testing.T) {
 	require.Equal(t, []string{"acme", "gamma"}, p.TenantsWith(access.Read))
 
 	tok.Tenants = []string{"acme", access.AllTenants}
-	require.Equal(t, []string{"*"}, personOf(t, tok).Patterns(access.Read))
-	require.Equal(t, []string{"*"}, personOf(t, tok).TenantsWith(access.Read))
-	require.Empty(t, personOf(t, token("p", "p", access.Read)).Patterns(access.Admin))
+	require.Equal(t, []string{"*"}, operatorOf(t, tok).Patterns(access.Read))
+	require.Equal(t, []string{"*"}, operatorOf(t, tok).TenantsWith(access.Read))
+	require.Empty(t, operatorOf(t, token("p", "p", access.Read)).Patterns(access.Admin))
 }
 
 func TestATenantOfATokenIsNoPattern(t *testing.T) {
 	t.Parallel()
 	tok := token("p", "p", access.Admin)
 	tok.Tenants = []string{"ac*"}
-	p := personOf(t, tok)
+	p := operatorOf(t, tok)
 	require.Empty(t, p.Patterns(access.Read))
 	require.False(t, p.Reads(parseScope(t, "acme/custom:x")))
 }

@@ -8,53 +8,53 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Person is an authenticated user. Roles and Tenants are one grant, and Grants are further ones.
+// Operator is an authenticated user. Roles and Tenants are one grant, and Grants are further ones.
 // Use the methods to check what a user may do.
-type Person struct {
+type Operator struct {
 	Name    string
 	Roles   []Role
 	Tenants []string
 	Grants  []Grant // with canonical patterns
 }
 
-// PersonPrefix begins the principal of every user.
-const PersonPrefix = "person:"
+// OperatorPrefix begins the principal of every user.
+const OperatorPrefix = "person:"
 
 // Principal is the user's name in command ids and the audit log.
-func (p Person) Principal() string { return PersonPrefix + p.Name }
+func (p Operator) Principal() string { return OperatorPrefix + p.Name }
 
-func (p Person) topLevelGrant() Grant { return Grant{Roles: p.Roles, Tenants: p.Tenants} }
+func (p Operator) topLevelGrant() Grant { return Grant{Roles: p.Roles, Tenants: p.Tenants} }
 
-func (p Person) hasGrantMatching(f func(Grant) bool) bool {
+func (p Operator) hasGrantMatching(f func(Grant) bool) bool {
 	return f(p.topLevelGrant()) || slices.ContainsFunc(p.Grants, f)
 }
 
 // hasRoleOn reports whether one grant gives r on all of a canonical scope or pattern.
-func (p Person) hasRoleOn(r Role, text string) bool {
+func (p Operator) hasRoleOn(r Role, text string) bool {
 	return p.hasGrantMatching(func(g Grant) bool { return g.givesRole(r) && g.coversPattern(text) })
 }
 
 // May fails with *DeniedError unless the user has r somewhere. It allows nothing on a
 // particular scope: that takes MayOn.
-func (p Person) May(r Role) error {
+func (p Operator) May(r Role) error {
 	if p.hasGrantMatching(func(g Grant) bool { return g.givesRole(r) }) {
 		return nil
 	}
-	return &DeniedError{Person: p.Name, Role: r}
+	return &DeniedError{Operator: p.Name, Role: r}
 }
 
 // MayOn fails with *DeniedError unless the user has r on a scope, or on every scope that
 // a pattern can match. One pattern of one grant must cover the whole pattern. WholeTenant
 // gives the pattern of a tenant, and "*" asks for all tenants.
-func (p Person) MayOn(r Role, scopeOrPattern string) error {
+func (p Operator) MayOn(r Role, scopeOrPattern string) error {
 	if text, ok := canonicalPattern(scopeOrPattern); ok && p.hasRoleOn(r, text) {
 		return nil
 	}
-	return &DeniedError{Person: p.Name, Role: r, On: scopeOrPattern}
+	return &DeniedError{Operator: p.Name, Role: r, On: scopeOrPattern}
 }
 
 // MayOnPart reports whether the user has r on at least one scope that a pattern can match.
-func (p Person) MayOnPart(r Role, scopeOrPattern string) bool {
+func (p Operator) MayOnPart(r Role, scopeOrPattern string) bool {
 	asked, err := scope.ParsePattern(scopeOrPattern)
 	return err == nil && slices.ContainsFunc(p.Patterns(r), func(text string) bool {
 		own, _ := scope.ParsePattern(text)
@@ -63,18 +63,18 @@ func (p Person) MayOnPart(r Role, scopeOrPattern string) bool {
 }
 
 // Reads reports whether the user has the role Read on s.
-func (p Person) Reads(s scope.Scope) bool { return p.hasRoleOn(Read, s.String()) }
+func (p Operator) Reads(s scope.Scope) bool { return p.hasRoleOn(Read, s.String()) }
 
 // Sees reports whether the user has any grant in the tenant, of whatever role and on
 // however few scopes.
-func (p Person) Sees(tenant string) bool {
+func (p Operator) Sees(tenant string) bool {
 	return p.hasGrantMatching(func(g Grant) bool { return g.hasScopeInTenant(tenant) })
 }
 
 // Patterns lists where the user has r, as sorted canonical patterns for scope.Match: "*"
 // for every scope, "acme/*" for a tenant. No pattern covers another, but two can overlap.
 // An empty list means nowhere.
-func (p Person) Patterns(r Role) []string {
+func (p Operator) Patterns(r Role) []string {
 	var all []string
 	for _, g := range append([]Grant{p.topLevelGrant()}, p.Grants...) {
 		if g.givesRole(r) {
@@ -93,7 +93,7 @@ func (p Person) Patterns(r Role) []string {
 
 // TenantsWith lists the tenants in which the user has r on at least one scope, sorted.
 // The list is AllTenants alone if the user has r everywhere.
-func (p Person) TenantsWith(r Role) []string {
+func (p Operator) TenantsWith(r Role) []string {
 	tenants := p.Patterns(r)
 	for i, pattern := range tenants {
 		tenants[i], _, _ = strings.Cut(pattern, "/")
@@ -102,18 +102,18 @@ func (p Person) TenantsWith(r Role) []string {
 	return slices.Compact(tenants)
 }
 
-type personKey struct{}
+type operatorKey struct{}
 
-// WithPerson returns a context that carries the caller.
-func WithPerson(ctx context.Context, p Person) context.Context {
-	return context.WithValue(ctx, personKey{}, p)
+// WithOperator returns a context that carries the caller.
+func WithOperator(ctx context.Context, p Operator) context.Context {
+	return context.WithValue(ctx, operatorKey{}, p)
 }
 
-// PersonOf returns the caller, or ErrUnauthenticated.
-func PersonOf(ctx context.Context) (Person, error) {
-	p, ok := ctx.Value(personKey{}).(Person)
+// OperatorOf returns the caller, or ErrUnauthenticated.
+func OperatorOf(ctx context.Context) (Operator, error) {
+	p, ok := ctx.Value(operatorKey{}).(Operator)
 	if !ok {
-		return Person{}, ErrUnauthenticated
+		return Operator{}, ErrUnauthenticated
 	}
 	return p, nil
 }

@@ -29,14 +29,14 @@ var (
 
 // DeniedError names the role that a user lacks. It matches ErrDenied.
 type DeniedError struct {
-	Person string
-	Role   Role
-	On     string // a scope or pattern; empty: the user has the role nowhere
+	Operator string
+	Role     Role
+	On       string // a scope or pattern; empty: the user has the role nowhere
 }
 
 // Error implements error.
 func (e *DeniedError) Error() string {
-	text := fmt.Sprintf("%v: %s lacks the role %s", ErrDenied, e.Person, e.Role)
+	text := fmt.Sprintf("%v: %s lacks the role %s", ErrDenied, e.Operator, e.Role)
 	switch e.On {
 	case "":
 		return text

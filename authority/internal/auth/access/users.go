@@ -12,7 +12,7 @@ import (
 const GroupPrefix = "group:"
 
 // Users has the tokens, users and groups that may call. It is safe for concurrent use, and a reload
-// replaces its content in place. Keep the pointer and look the user up for each request: a Person
+// replaces its content in place. Keep the pointer and look the user up for each request: an Operator
 // keeps the rights that it had when it was looked up.
 type Users struct {
 	current atomic.Pointer[userIndex]
@@ -20,7 +20,7 @@ type Users struct {
 
 // userIndex is a Directory, ready for lookups. It never changes.
 type userIndex struct {
-	tokens        map[[32]byte]Person
+	tokens        map[[32]byte]Operator
 	users, groups map[string][]Grant
 }
 
@@ -43,10 +43,10 @@ func (p *Users) Replace(d Directory) error {
 	if len(errs) > 0 {
 		return errors.Join(errs...)
 	}
-	next := &userIndex{tokens: map[[32]byte]Person{}, users: map[string][]Grant{}, groups: map[string][]Grant{}}
+	next := &userIndex{tokens: map[[32]byte]Operator{}, users: map[string][]Grant{}, groups: map[string][]Grant{}}
 	for _, t := range d.Tokens {
 		sum, _ := t.decodeHash()
-		next.tokens[sum] = Person{Name: t.Name, Roles: t.Roles, Tenants: t.Tenants, Grants: canonicalGrants(t.Grants)}
+		next.tokens[sum] = Operator{Name: t.Name, Roles: t.Roles, Tenants: t.Tenants, Grants: canonicalGrants(t.Grants)}
 	}
 	for _, m := range d.Users {
 		name := canonicalUserName(m.Name)
@@ -61,20 +61,20 @@ func (p *Users) Replace(d Directory) error {
 
 // Authenticate finds the user behind the value of an Authorization header.
 // The lookup is by hash, so its duration tells nothing about other tokens.
-func (p *Users) Authenticate(header string) (Person, error) {
+func (p *Users) Authenticate(header string) (Operator, error) {
 	scheme, token, ok := strings.Cut(header, " ")
 	if !ok || !strings.EqualFold(scheme, "bearer") {
-		return Person{}, ErrUnauthenticated
+		return Operator{}, ErrUnauthenticated
 	}
 	user, ok := p.ByHash(Hash(strings.TrimSpace(token)))
 	if !ok {
-		return Person{}, ErrUnauthenticated
+		return Operator{}, ErrUnauthenticated
 	}
 	return user, nil
 }
 
 // ByHash finds the user whose token has this Hash.
-func (p *Users) ByHash(sum [32]byte) (Person, bool) {
+func (p *Users) ByHash(sum [32]byte) (Operator, bool) {
 	user, ok := p.current.Load().tokens[sum]
 	return user, ok
 }
@@ -82,16 +82,16 @@ func (p *Users) ByHash(sum [32]byte) (Person, bool) {
 // ByIdentity returns the user whom an identity provider has authenticated, with the grants of the
 // user and of each group. It returns false if there are none. A token of the same name gives no
 // rights here.
-func (p *Users) ByIdentity(name string, groups []string) (Person, bool) {
+func (p *Users) ByIdentity(name string, groups []string) (Operator, bool) {
 	known, name := p.current.Load(), canonicalUserName(name)
 	grants := slices.Clone(known.users[name])
 	for _, group := range groups {
 		grants = append(grants, known.groups[group]...)
 	}
 	if name == "" || len(grants) == 0 {
-		return Person{}, false
+		return Operator{}, false
 	}
-	return Person{Name: name, Grants: grants}, true
+	return Operator{Name: name, Grants: grants}, true
 }
 
 // GroupNames returns the groups that have a role, sorted, in a slice that the caller may change.
@@ -105,7 +105,7 @@ func (p *Users) WhoMay(r Role, scopeOrPattern string) []string {
 		return nil
 	}
 	var names []string
-	add := func(user Person) {
+	add := func(user Operator) {
 		if user.hasRoleOn(r, text) {
 			names = append(names, user.Name)
 		}
@@ -115,10 +115,10 @@ func (p *Users) WhoMay(r Role, scopeOrPattern string) []string {
 		add(user)
 	}
 	for name, grants := range known.users {
-		add(Person{Name: name, Grants: grants})
+		add(Operator{Name: name, Grants: grants})
 	}
 	for name, grants := range known.groups {
-		add(Person{Name: GroupPrefix + name, Grants: grants})
+		add(Operator{Name: GroupPrefix + name, Grants: grants})
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

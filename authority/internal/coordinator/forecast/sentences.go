@@ -200,7 +200,7 @@ func (j Job) describeUnknownCause() string {
 	switch {
 	case j.hasBothModesAhead:
 		return ": both shared and ordinary jobs go before it"
-	case len(j.Waiter.Asks) > 1:
+	case len(j.Waiter.ScopeRequests) > 1:
 		return ": it needs several scopes at once"
 	case awaitsRunningJob && j.isUsualKnown:
 		return ": a holder takes longer than usual"

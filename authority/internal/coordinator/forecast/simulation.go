@@ -18,7 +18,7 @@ type doubt struct {
 // request is a waiting job in a simulation.
 type request struct {
 	waiter   waitqueue.Waiter
-	ask      waitqueue.Ask
+	ask      waitqueue.ScopeRequest
 	leavesAt time.Time // when it is rejected, or its wait ends
 	// isParkedElsewhere is true if another of its scopes has parked it.
 	isParkedElsewhere bool

@@ -20,10 +20,10 @@ type startTime struct {
 func (t startTime) isCertainlyAfter(at time.Time) bool { return !t.earliest.Before(at) }
 
 // findAsk returns what w asks of this scope.
-func (s Scope) findAsk(w waitqueue.Waiter) waitqueue.Ask {
-	ask := waitqueue.Ask{Units: 1}
+func (s Scope) findAsk(w waitqueue.Waiter) waitqueue.ScopeRequest {
+	ask := waitqueue.ScopeRequest{Units: 1}
 	if at := slices.Index(w.Scopes(), s.in.Record.Scope); at >= 0 {
-		ask = w.Asks[at]
+		ask = w.ScopeRequests[at]
 	}
 	if s.in.Policy.Slots() == 0 {
 		ask.Units = 0
@@ -138,7 +138,7 @@ func isHolderInTheWay(o Obstacle, w waitqueue.Waiter, isBehindOthers bool) bool 
 }
 
 // countTakenUnits returns the units that are held, or reserved for others than ask.
-func (s Scope) countTakenUnits(ask waitqueue.Ask) (units int) {
+func (s Scope) countTakenUnits(ask waitqueue.ScopeRequest) (units int) {
 	for _, o := range s.Obstacles {
 		switch {
 		case o.Lease != nil:

@@ -20,7 +20,7 @@ func TestOnlyWorkHasToBeConfined(t *testing.T) {
 		for _, name := range names {
 			s, err := scope.Parse("acme/environment:" + name)
 			require.NoError(t, err)
-			request.Asks = append(request.Asks, policy.Ask{Scope: s})
+			request.ScopeRequests = append(request.ScopeRequests, policy.ScopeRequest{Scope: s})
 		}
 		found, err := policy.Resolve(rules.Find, request)
 		require.NoError(t, err)

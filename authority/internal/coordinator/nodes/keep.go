@@ -39,7 +39,7 @@ func (c *Coordinator) checkKeepAllowed(r Acquisition, w waitqueue.Waiter) error 
 	if !r.usesKeep() {
 		return nil
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if a.Units == 0 {
 			return &policy.InvalidError{Field: "scope", Value: a.Scope.String(), Allowed: "cannot be kept, because this request runs beside others and excludes nobody"}
 		}
@@ -97,7 +97,7 @@ func (c *Coordinator) GiveBack(ctx context.Context, caller Caller, r Request, te
 func (c *Coordinator) explainMissingKeep(ctx context.Context, w *waitqueue.Waiter, a lease.Answer) lease.Answer {
 	ctx, cancel := context.WithTimeout(ctx, keepLookupTimeout)
 	defer cancel()
-	for _, wantedScope := range w.Asks {
+	for _, wantedScope := range w.ScopeRequests {
 		k, err := c.findLastKeep(ctx, wantedScope.Scope, w.Lineage)
 		switch {
 		case err != nil:

@@ -61,7 +61,7 @@ func TestTheNextJobOfAKeepPassesEveryQuota(t *testing.T) {
 			b.acquires(b.requestOf("p78", "prod"), lease.Busy, lease.QuotaExceeded)
 
 			apply := b.requestOf("p77", "prod")
-			apply.Asks = append(apply.Asks, b.request("dns").Asks...)
+			apply.ScopeRequests = append(apply.ScopeRequests, b.request("dns").ScopeRequests...)
 			b.acquires(apply, lease.Queued, lease.NoReason)
 		})
 	}
@@ -107,7 +107,7 @@ func TestAJobThatRunsOrWaitsAtAGiveBackKeepsNothing(t *testing.T) {
 	b := newLimited(t)
 	running := b.holds("pr-9/eu", "prod")
 	waiting := b.requestOf("pr-9/us", "prod")
-	waiting.Asks = append(waiting.Asks, b.request("dns").Asks...)
+	waiting.ScopeRequests = append(waiting.ScopeRequests, b.request("dns").ScopeRequests...)
 	b.acquires(waiting, lease.Queued, lease.NoReason)
 	b.acquires(b.requestOf("pr-90", "prod"), lease.Queued, lease.NoReason)
 	require.Equal(t, lease.AlreadyEnded, b.giveBack("pr-9", "prod").Code)

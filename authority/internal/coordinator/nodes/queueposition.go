@@ -23,16 +23,16 @@ import (
 const shownAhead = 3
 
 // Waiting returns the queue position of a request of the node's session (FC-85).
-func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, request string) (coordinator.Place, error) {
+func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, request string) (coordinator.QueuedRequest, error) {
 	if err := input.CheckULID("request", request); err != nil {
-		return coordinator.Place{}, err
+		return coordinator.QueuedRequest{}, err
 	}
 	found, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{IDs: []string{request}, Ended: true, Limit: 1})
 	if err != nil {
-		return coordinator.Place{}, err
+		return coordinator.QueuedRequest{}, err
 	}
 	if len(found) == 0 || found[0].Session != session || found[0].Node != caller.Node {
-		return coordinator.Place{}, fmt.Errorf("request %s: %w", request, coordinator.ErrNotFound)
+		return coordinator.QueuedRequest{}, fmt.Errorf("request %s: %w", request, coordinator.ErrNotFound)
 	}
 	return c.findQueuePosition(ctx, c.parkIfDomainBarred(ctx, c.core.ExplainWait(found[0])))
 }
@@ -42,7 +42,7 @@ func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, reque
 // has the queue served, which rejects the request: no release may come that would do so.
 func (c *Coordinator) parkIfDomainBarred(ctx context.Context, w waitqueue.Waiter) waitqueue.Waiter {
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		barred := f.CheckSiteMayGrant(a.Scope.String(), w.Request(a).Finishing || w.Purpose != lease.Work)
 		if barred == nil || w.State != waitqueue.Waiting || w.AsksForDevices() && barred.Reason == lease.OtherSite { // its devices can be here
 			continue
@@ -95,12 +95,12 @@ func hashBlock(s scope.Scope, unsettled []lease.Lease) string {
 }
 
 // findQueuePosition finds the queue that keeps w waiting for longest.
-func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter) (coordinator.Place, error) {
-	p := coordinator.Place{Waiter: w}
+func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter) (coordinator.QueuedRequest, error) {
+	p := coordinator.QueuedRequest{Waiter: w}
 	if w.State != waitqueue.Waiting {
 		return p, nil
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		ahead, nearest, err := c.cfg.Store.Ahead(ctx, a.Scope, w.Key(), coordinator.MostAhead, shownAhead)
 		if err != nil {
 			return p, err
@@ -122,7 +122,7 @@ func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter)
 }
 
 // nameJobForSeveralDevices tells a request for any device why it may wait beside a free one.
-func (c *Coordinator) nameJobForSeveralDevices(p *coordinator.Place) {
+func (c *Coordinator) nameJobForSeveralDevices(p *coordinator.QueuedRequest) {
 	if !p.Waiter.AsksForDevices() || p.Waiter.Parked != "" {
 		return
 	}
@@ -135,12 +135,12 @@ func (c *Coordinator) nameJobForSeveralDevices(p *coordinator.Place) {
 }
 
 // addHolderInfo sets in p the holder of the first scope that is held, and how long that usually takes.
-func (c *Coordinator) addHolderInfo(ctx context.Context, p *coordinator.Place) error {
+func (c *Coordinator) addHolderInfo(ctx context.Context, p *coordinator.QueuedRequest) error {
 	if p.Waiter.AsksForDevices() { // nobody holds its queue
 		return nil
 	}
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
-	for _, a := range p.Waiter.Asks {
+	for _, a := range p.Waiter.ScopeRequests {
 		view, err := c.cfg.Store.Scope(ctx, a.Scope)
 		if err != nil {
 			return err

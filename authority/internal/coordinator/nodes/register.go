@@ -295,7 +295,7 @@ func (c *Coordinator) dropRequestsOfExpiredSession(ctx context.Context, caller C
 	}
 	var commands []decide.Command
 	for _, w := range waiting {
-		if lease.SameNode(caller.Tenants, []string{w.Asks[0].Scope.Tenant()}) {
+		if lease.SameNode(caller.Tenants, []string{w.ScopeRequests[0].Scope.Tenant()}) {
 			commands = append(commands, decide.Command{Action: decide.DropIfSessionExpired(w)})
 		}
 	}

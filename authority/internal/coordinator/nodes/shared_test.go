@@ -75,7 +75,7 @@ func TestShared_NodeLearnsThePolicyFree(t *testing.T) {
 	t.Parallel()
 	b := newLimited(t)
 	r := b.sharedRequestOf("test", "")
-	r.Asks[0].Scope = "acme/environment:staging"
+	r.ScopeRequests[0].Scope = "acme/environment:staging"
 
 	b.acquires(r, lease.Acquired, lease.NoReason)
 

@@ -16,7 +16,7 @@ import (
 func (b *limited) sharedSetOf(lineage string, names ...string) nodes.Acquisition {
 	r := b.sharedRequestOf(lineage, names[0])
 	for _, name := range names[1:] {
-		r.Asks = append(r.Asks, b.request(name).Asks...)
+		r.ScopeRequests = append(r.ScopeRequests, b.request(name).ScopeRequests...)
 	}
 	return r
 }
@@ -114,7 +114,7 @@ func TestShared_TestsOfAKeepGoFirstAndInOrder(t *testing.T) {
 	require.Equal(t, waitqueue.Granted, b.waiterOf(next).State)
 	require.Equal(t, waitqueue.Waiting, b.waiterOf(late).State)
 	held := b.fetchSet().Leases
-	b.finishes(&held[slices.IndexFunc(held, func(l lease.Lease) bool { return l.ID == next.Asks[0].Lease })])
+	b.finishes(&held[slices.IndexFunc(held, func(l lease.Lease) bool { return l.ID == next.ScopeRequests[0].Lease })])
 	require.Equal(t, lease.NotKept, b.waiterOf(late).Reason)
 }
 
@@ -155,7 +155,7 @@ func TestShared_TestPassesTheNextJobOfAnotherKeep(t *testing.T) {
 	b.releaseAndKeep(b.holds("p", "shop"))
 	b.releaseAndKeep(b.holds("q", "cart"))
 	next := b.requestOf("q", "cart")
-	next.Asks = append(next.Asks, b.request("shop").Asks...)
+	next.ScopeRequests = append(next.ScopeRequests, b.request("shop").ScopeRequests...)
 	b.acquires(next, lease.Queued, lease.NoReason)
 
 	b.acquires(b.testOf("p/api", "shop"), lease.Acquired, lease.NoReason)

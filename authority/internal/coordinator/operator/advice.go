@@ -233,7 +233,7 @@ func adviseFree(x Explanation) advice {
 		return plainAdvice("Requests for any device wait in the queue of this scope, and never hold it. List the devices: forgeyard devices")
 	}
 	out := []string{fmt.Sprintf("Nobody holds it; its last epoch is %d.", x.Epoch)}
-	isReserved := slices.ContainsFunc(x.Promises, func(r reservation.Reservation) bool { return r.State == reservation.Active })
+	isReserved := slices.ContainsFunc(x.Reservations, func(r reservation.Reservation) bool { return r.State == reservation.Active })
 	if x.First != nil {
 		out = append(out, adviseFirstWaiter(x, *x.First))
 	} else if !x.Site.isWorthReporting() && !isReserved && !x.isDeviceWithheld() {
@@ -259,7 +259,7 @@ func describeLastHolder(x Explanation) []string {
 }
 
 // adviseFirstWaiter names the request that is served first, and the other scopes that it needs.
-func adviseFirstWaiter(x Explanation, place coordinator.Place) string {
+func adviseFirstWaiter(x Explanation, place coordinator.QueuedRequest) string {
 	first := place.Waiter
 	text := fmt.Sprintf("The scope is kept for %s on node %s, which has waited since %s and is served first", first.Holder, first.Node, formatTime(first.FirstAskedAt()))
 	others := slices.DeleteFunc(ScopesOf(place), func(name string) bool { return name == x.Scope.String() })
@@ -283,7 +283,7 @@ func forceReleaseCommandLine(h *lease.Summary) string {
 func formatTime(t time.Time) string { return timetext.Format(t.UTC()) }
 
 // explainBlock adds what the advice for a blocked or quarantined scope needs.
-func (c *Coordinator) explainBlock(ctx context.Context, p access.Person, view store.ScopeView, x *Explanation) error {
+func (c *Coordinator) explainBlock(ctx context.Context, p access.Operator, view store.ScopeView, x *Explanation) error {
 	x.MayReopen = MayReopen(p, view.Record)
 	if view.Record.State != lease.Blocked && view.Record.State != lease.Quarantined {
 		return nil
@@ -310,7 +310,7 @@ func (c *Coordinator) explainBlock(ctx context.Context, p access.Person, view st
 }
 
 // MayReopen reports whether p has the role that reopens the closed scope r.
-func MayReopen(p access.Person, r lease.Record) bool {
+func MayReopen(p access.Operator, r lease.Record) bool {
 	role := access.ForceRelease
 	if r.State == lease.Quarantined {
 		role = access.Admin

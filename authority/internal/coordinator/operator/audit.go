@@ -45,7 +45,7 @@ type AuditQuery struct {
 }
 
 // Audit lists who did what, newest first. A page has 100 lines unless the query names a limit.
-func (c *Coordinator) Audit(ctx context.Context, p access.Person, q AuditQuery) (page.Of[store.AuditLine], error) {
+func (c *Coordinator) Audit(ctx context.Context, p access.Operator, q AuditQuery) (page.Of[store.AuditLine], error) {
 	var none page.Of[store.AuditLine]
 	f, err := c.buildAuditFilter(ctx, p, q)
 	if err != nil {
@@ -90,10 +90,10 @@ func (q AuditQuery) hasFilters() bool {
 }
 
 // buildAuditFilter checks the query and the rights of the user.
-func (c *Coordinator) buildAuditFilter(ctx context.Context, p access.Person, q AuditQuery) (store.AuditFilter, error) {
+func (c *Coordinator) buildAuditFilter(ctx context.Context, p access.Operator, q AuditQuery) (store.AuditFilter, error) {
 	f := store.AuditFilter{Since: q.Since, Until: q.Until, By: q.By, Actor: q.Actor, Actions: q.Actions, Node: q.Node, Text: q.Search}
 	if f.Actor != "" && f.Actor != lease.Authority && !strings.ContainsAny(f.Actor, ": ") {
-		f.Actor = access.PersonPrefix + f.Actor
+		f.Actor = access.OperatorPrefix + f.Actor
 	}
 	if q.Scope == "" && !q.hasFilters() {
 		f.On = new("")
@@ -119,7 +119,7 @@ func (c *Coordinator) buildAuditFilter(ctx context.Context, p access.Person, q A
 }
 
 // resolveAuditSubject returns the text under which the log has a scope or the key of an attempt.
-func (c *Coordinator) resolveAuditSubject(ctx context.Context, p access.Person, of string) (string, error) {
+func (c *Coordinator) resolveAuditSubject(ctx context.Context, p access.Operator, of string) (string, error) {
 	if _, err := ulid.ParseStrict(of); err == nil {
 		rec, err := c.findReadableAttempt(ctx, p, of)
 		return rec.Name.String(), err
@@ -151,7 +151,7 @@ func (q AuditQuery) validate() error {
 	if len(q.Actions) > maxActions {
 		return &input.Error{Field: "action", Value: fmt.Sprint(len(q.Actions)), Problem: fmt.Sprintf("must be given at most %d times", maxActions)}
 	}
-	err := cmp.Or(input.CheckFilter("by", q.By, []store.Actors{store.People, store.Nodes}),
+	err := cmp.Or(input.CheckFilter("by", q.By, []store.Actors{store.Operators, store.Nodes}),
 		input.CheckOptionalText("actor", q.Actor, input.MaxReason), input.CheckOptionalName("q", q.Search))
 	if q.Node != "" {
 		err = cmp.Or(err, input.CheckNode(q.Node))
@@ -171,7 +171,7 @@ func formatOptionalTime(t time.Time) string {
 
 // AuditChain tells how far the audit log is chained, and what the last verification of this
 // replica has found. It reads two rows. Nothing in it names a scope.
-func (c *Coordinator) AuditChain(ctx context.Context, p access.Person) (audit.State, error) {
+func (c *Coordinator) AuditChain(ctx context.Context, p access.Operator) (audit.State, error) {
 	if err := checkReadRole(p); err != nil {
 		return audit.State{}, err
 	}
@@ -188,7 +188,7 @@ type Verified struct {
 // VerifyAudit compares the next part of the audit log with its chain. token is empty at the start.
 // head is one that the user has kept, or empty. It reads the lines of all tenants, so it needs
 // the role Read on all of them.
-func (c *Coordinator) VerifyAudit(ctx context.Context, p access.Person, head, token string) (Verified, error) {
+func (c *Coordinator) VerifyAudit(ctx context.Context, p access.Operator, head, token string) (Verified, error) {
 	if err := p.MayOn(access.Read, access.AllTenants); err != nil {
 		return Verified{}, err
 	}

@@ -21,7 +21,7 @@ type Cause string
 
 // The causes. They travel as their text.
 const (
-	CauseHistoryCut Cause = "history-cut"     // the database was restored, or failed over
+	CauseDataLoss   Cause = "history-cut"     // the database was restored, or failed over
 	CauseSilentNode Cause = "silent-node"     // the node of the last holder has not reported what it left
 	CauseUnknown    Cause = "unknown-outcome" // it has, and an effect had an unknown outcome, or the job was interrupted
 	CauseReset      Cause = "awaits-reset"    // a reset must run, and no hook is expected to do it
@@ -163,7 +163,7 @@ const closureLeases = 4
 
 // Blocked lists the scopes that are not open, by name. on is a scope or a pattern. If it is empty, the list
 // has all scopes but the idle ones that a data loss keeps closed: there can be millions of those.
-func (c *Coordinator) Blocked(ctx context.Context, p access.Person, on string, r page.Request) (page.Of[Closure], error) {
+func (c *Coordinator) Blocked(ctx context.Context, p access.Operator, on string, r page.Request) (page.Of[Closure], error) {
 	var none page.Of[Closure]
 	closed, err := c.listClosed(ctx, p, on)
 	if err != nil {
@@ -183,7 +183,7 @@ func (c *Coordinator) Blocked(ctx context.Context, p access.Person, on string, r
 }
 
 // listClosed reads the idle scopes first, so that it misses none that is closed between the two reads.
-func (c *Coordinator) listClosed(ctx context.Context, p access.Person, on string) ([]lease.Record, error) {
+func (c *Coordinator) listClosed(ctx context.Context, p access.Operator, on string) ([]lease.Record, error) {
 	of, one, err := parseScopeSelection(p, on, "")
 	if err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ type AdminCall struct {
 
 // RunAdminCall is coordinator.Core.RunOrReplay for an administrator. The digest covers what the
 // user administers, so that a user who has lost a tenant cannot fetch its join token again.
-func (c *Coordinator) RunAdminCall(ctx context.Context, p access.Person, call AdminCall) ([]byte, lease.Answer, error) {
+func (c *Coordinator) RunAdminCall(ctx context.Context, p access.Operator, call AdminCall) ([]byte, lease.Answer, error) {
 	if err := p.May(access.Admin); err != nil {
 		return nil, lease.Answer{}, err
 	}
@@ -70,7 +70,7 @@ type Status struct {
 }
 
 // Status counts nodes, leases and closed scopes. It loads no lease.
-func (c *Coordinator) Status(ctx context.Context, p access.Person) (Status, error) {
+func (c *Coordinator) Status(ctx context.Context, p access.Operator) (Status, error) {
 	nodes, err := c.nodesInSession(ctx, p)
 	if err != nil {
 		return Status{}, err

@@ -56,13 +56,13 @@ type DeviceQuery struct {
 }
 
 // HasDevices reports whether the user reads any device.
-func (c *Coordinator) HasDevices(p access.Person) bool {
+func (c *Coordinator) HasDevices(p access.Operator) bool {
 	view := ViewOf(p)
 	return slices.ContainsFunc(c.core.Inventory().All(), func(d *inventory.Device) bool { return view.Reads(d.Scope) })
 }
 
 // Devices lists the devices that the user reads, by name.
-func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuery) (page.Of[Device], error) {
+func (c *Coordinator) Devices(ctx context.Context, p access.Operator, q DeviceQuery) (page.Of[Device], error) {
 	view := ViewOf(p)
 	return c.listDevices(ctx, p, q, func(d *inventory.Device) bool { return view.Reads(d.Scope) })
 }
@@ -93,7 +93,7 @@ func redactDeviceForNode(d Device) Device {
 }
 
 // listDevices returns one page of the visible devices that q selects.
-func (c *Coordinator) listDevices(ctx context.Context, p access.Person, q DeviceQuery, isVisible func(*inventory.Device) bool) (none page.Of[Device], _ error) {
+func (c *Coordinator) listDevices(ctx context.Context, p access.Operator, q DeviceQuery, isVisible func(*inventory.Device) bool) (none page.Of[Device], _ error) {
 	of, _, err := parseScopeSelection(p, q.Scope, "")
 	if err != nil {
 		return none, err
@@ -130,7 +130,7 @@ func (c *Coordinator) listDevices(ctx context.Context, p access.Person, q Device
 }
 
 // FindDevices returns the devices that the user reads and that match, by name. It reads no state.
-func (c *Coordinator) FindDevices(p access.Person, matches func(*inventory.Device) bool) []*inventory.Device {
+func (c *Coordinator) FindDevices(p access.Operator, matches func(*inventory.Device) bool) []*inventory.Device {
 	view := ViewOf(p)
 	found := slices.DeleteFunc(slices.Clone(c.core.Inventory().All()), func(d *inventory.Device) bool { return !view.Reads(d.Scope) || !matches(d) })
 	slices.SortFunc(found, func(a, b *inventory.Device) int { return a.Scope.Compare(b.Scope) })
@@ -138,7 +138,7 @@ func (c *Coordinator) FindDevices(p access.Person, matches func(*inventory.Devic
 }
 
 // Device returns one row of Devices, or nil if the inventory lacks s or the user does not read it.
-func (c *Coordinator) Device(ctx context.Context, p access.Person, s scope.Scope) (*Device, error) {
+func (c *Coordinator) Device(ctx context.Context, p access.Operator, s scope.Scope) (*Device, error) {
 	inv, view := c.core.Inventory(), ViewOf(p)
 	if inv.Find(s) == nil || !view.Reads(s) {
 		return nil, nil
@@ -275,13 +275,13 @@ type DeviceQueue struct {
 	Count int
 	// First are the first of them, with their positions in the queue that they wait in. They are left out
 	// for a user who does not read that queue.
-	First []coordinator.Place
+	First []coordinator.QueuedRequest
 }
 
 func (q *DeviceQueue) addWaiter(view View, queue scope.Scope, w waitqueue.Waiter, position int) {
 	q.Count++
 	if view.Reads(queue) && len(q.First) < shownQueue {
-		place := view.Place(w)
+		place := view.QueuedRequest(w)
 		place.Position = position
 		q.First = append(q.First, place)
 	}
@@ -378,5 +378,5 @@ func adviseLabelQueue(x Explanation) []string {
 	}
 	w := q.First[0].Waiter
 	return []string{fmt.Sprintf("%s The first one is %s on node %s, which wants %s. Another device may serve it. List them: forgeyard waiters --scope %s",
-		text, w.Holder, w.Node, strings.Join(w.Selectors(), " and "), w.Asks[0].Scope)}
+		text, w.Holder, w.Node, strings.Join(w.Selectors(), " and "), w.ScopeRequests[0].Scope)}
 }

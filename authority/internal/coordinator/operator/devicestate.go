@@ -217,7 +217,7 @@ func (c *Coordinator) readDeviceRecords(ctx context.Context, of store.Selection,
 	scopes := inventory.ScopesOf(devices)
 	records, errRecords := c.cfg.Store.RecordsOf(ctx, scopes)
 	leases, errLeases := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scopes: of, Limit: noLimit})
-	reservations, errReservations := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: of, AsOf: c.cfg.Engine.EarliestNow()})
+	reservations, errReservations := c.cfg.Store.ListReservations(ctx, store.ReservationFilter{Scopes: of, AsOf: c.cfg.Engine.EarliestNow()})
 	if err := errors.Join(errRecords, errLeases, errReservations); err != nil {
 		return deviceRecords{}, err
 	}

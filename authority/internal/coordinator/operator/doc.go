@@ -17,7 +17,7 @@
 //     (authority/internal/rpc: TestFC86_NoRowNamesAScopeThatTheCallerDoesNotRead).
 //   - ClosureFacts.Judge alone decides the cause and the next step of a closed scope, so a job and an operator
 //     read the same (e2e/suites/scenario: TestVerdict_IsTheSameForAJobAndAnOperator).
-//   - A Forecast begins no transaction (TestAForecastFollowsSetsWithoutATransactionAndHidesOtherTenants).
+//   - A Preview begins no transaction (TestAPreviewFollowsSetsWithoutATransactionAndHidesOtherTenants).
 //
 // Not guaranteed: that a list or an explanation shows one moment. It is made of several reads.
 //

@@ -17,12 +17,12 @@ func TestEndRecovery_NeedsAnAdministratorOfAllTenants(t *testing.T) {
 	t.Parallel()
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 		ctx, s := t.Context(), db.Open(t, clock.System())
-		_, err := s.Enlist(ctx, store.Incarnation{ID: "recover", Live: time.Second, Recover: "the store is lost"})
+		_, err := s.RegisterReplica(ctx, store.Incarnation{ID: "recover", Live: time.Second, Recover: "the store is lost"})
 		require.NoError(t, err)
 		r := replicatest.Start(t, replicatest.Config{Store: s, Clock: clock.System()})
 		checked := operator.Reopening{Seen: "nothing else was blocked"}
 
-		ofOneTenant := access.Person{Name: "ann", Roles: []access.Role{access.Admin}, Tenants: []string{"acme"}}
+		ofOneTenant := access.Operator{Name: "ann", Roles: []access.Role{access.Admin}, Tenants: []string{"acme"}}
 		require.Error(t, r.Operator.EndRecovery(ctx, ofOneTenant, checked))
 		require.ErrorContains(t, r.Operator.EndRecovery(ctx, replicatest.Admin(), operator.Reopening{}), "seen")
 		require.True(t, r.Engine.DataLoss().IsManual())

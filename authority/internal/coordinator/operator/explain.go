@@ -71,12 +71,12 @@ type Explanation struct {
 	// Queued counts the requests that wait for the scope.
 	Queued int
 	// Queue has the first of the waiting requests.
-	Queue []coordinator.Place
+	Queue []coordinator.QueuedRequest
 	// First is the waiting request that is served before any new one, or nil.
-	First *coordinator.Place
-	// Promises are the scope's reservations that are alive, and the freezes that cover it.
-	Promises []reservation.Reservation
-	Usual    coordinator.Usual
+	First *coordinator.QueuedRequest
+	// Reservations are the scope's reservations that are alive, and the freezes that cover it.
+	Reservations []reservation.Reservation
+	Usual        coordinator.Usual
 	// Recent has the leases that have ended last, the newest first.
 	Recent []lease.Lease
 	// LastSuccess is the last lease that has succeeded with an ordinal or an operation, or nil.
@@ -146,7 +146,7 @@ const (
 
 // Explain returns the holder, since when it holds, whether it is alive, and what the reader can do.
 // It refuses a scope of another site in which this one has no lease left.
-func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string) (Explanation, error) {
+func (c *Coordinator) Explain(ctx context.Context, p access.Operator, text string) (Explanation, error) {
 	if err := checkReadRole(p); err != nil {
 		return Explanation{}, err
 	}
@@ -201,7 +201,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 }
 
 // explainDevice adds the entry in the inventory, and whether a health check runs.
-func (c *Coordinator) explainDevice(ctx context.Context, p access.Person, view store.ScopeView, x *Explanation) (err error) {
+func (c *Coordinator) explainDevice(ctx context.Context, p access.Operator, view store.ScopeView, x *Explanation) (err error) {
 	if x.Device, err = c.Device(ctx, p, x.Scope); err != nil {
 		return err
 	}
@@ -284,17 +284,17 @@ const (
 // Situation is the records of one scope as they are now, for a page that shows the scope or a
 // decision about it. Explanation is the same in sentences.
 type Situation struct {
-	Record   lease.Record
-	Policy   lease.Policy
-	Held     []lease.Lease // the oldest first
-	Sessions map[string]lease.Session
-	Queue    []waitqueue.Waiter // in order, at most coordinator.MostAhead
-	Past     []lease.Lease      // the latest ones that have ended, the newest first
-	Usual    coordinator.Usual
-	Promises []reservation.Reservation // alive, with the freezes that cover it
-	Pending  []lease.PendingForce      // wait for a second operator
-	Closure  *Closure                  // nil: it is open
-	Forecast forecast.Scope
+	Record       lease.Record
+	Policy       lease.Policy
+	Held         []lease.Lease // the oldest first
+	Sessions     map[string]lease.Session
+	Queue        []waitqueue.Waiter // in order, at most coordinator.MostAhead
+	Past         []lease.Lease      // the latest ones that have ended, the newest first
+	Usual        coordinator.Usual
+	Reservations []reservation.Reservation // alive, with the freezes that cover it
+	Pending      []lease.PendingForce      // wait for a second operator
+	Closure      *Closure                  // nil: it is open
+	Forecast     forecast.Scope
 
 	Rejections []lease.Audit // the first stale writes of the latest leases that had one, the newest first
 
@@ -303,7 +303,7 @@ type Situation struct {
 }
 
 // Situation reads a scope for a user.
-func (c *Coordinator) Situation(ctx context.Context, p access.Person, text string) (Situation, error) {
+func (c *Coordinator) Situation(ctx context.Context, p access.Operator, text string) (Situation, error) {
 	if err := checkReadRole(p); err != nil {
 		return Situation{}, err
 	}
@@ -318,7 +318,7 @@ func (c *Coordinator) Situation(ctx context.Context, p access.Person, text strin
 	if err := errors.Join(c.explainReservations(ctx, ViewOf(p), &x), c.addEndedLeases(ctx, ViewOf(p), &s), c.addClosure(ctx, &s)); err != nil {
 		return Situation{}, err
 	}
-	s.Promises = x.Promises
+	s.Reservations = x.Reservations
 	if err := c.addRejections(ctx, ViewOf(p), &s); err != nil {
 		return Situation{}, err
 	}
@@ -500,7 +500,7 @@ func (c *Coordinator) readNodeOf(ctx context.Context, s lease.Session) store.Nod
 
 // findOtherReplica is the other replica that the node of a session is connected to.
 func (c *Coordinator) findOtherReplica(node store.Node, s lease.Session, alive bool) string {
-	connected, via := c.connectedReplica(NodeRow{Name: s.Node, Session: s, Standing: node, Alive: alive})
+	connected, via := c.connectedReplica(NodeRow{Name: s.Node, Session: s, Stored: node, Alive: alive})
 	if !connected || via == c.cfg.Replica {
 		return ""
 	}

@@ -32,7 +32,7 @@ type ForceRelease struct {
 // ForceRelease ends the lease that p names. A live holder drains first; the
 // response says so and how long it can take (FC-90). Where the policy needs two operators,
 // the first call is refused with lease.SecondPersonNeeded and records the request.
-func (c *Coordinator) ForceRelease(ctx context.Context, p access.Person, r ForceRelease) (lease.Answer, bool, error) {
+func (c *Coordinator) ForceRelease(ctx context.Context, p access.Operator, r ForceRelease) (lease.Answer, bool, error) {
 	if err := checkForceRoleAndReason(p, &r.Reason); err != nil {
 		return lease.Answer{}, false, err
 	}
@@ -68,14 +68,14 @@ func (c *Coordinator) ForceRelease(ctx context.Context, p access.Person, r Force
 
 // appendEarlierForceRelease adds to detail who has decided about the epoch of r before. The response is
 // right without that, so a failed read is only logged.
-func (c *Coordinator) appendEarlierForceRelease(ctx context.Context, p access.Person, r ForceRelease, detail string) string {
+func (c *Coordinator) appendEarlierForceRelease(ctx context.Context, p access.Operator, r ForceRelease, detail string) string {
 	endsLease := coordinator.HasAction(string(lease.ForceReleased), string(lease.ForcedUnreconciled))
 	opensScope := coordinator.HasAction(auditaction.ReopenUnreconciled, auditaction.ScopeReopened)
 	line, err := c.core.FindEarlierDecision(ctx, canonicalPattern(r.Scope), func(line lease.Audit) bool {
 		if opensScope(line) {
 			return r.AcceptUnreconciled && line.Epoch > r.Epoch
 		}
-		isByOperator := strings.HasPrefix(line.Actor, access.PersonPrefix)
+		isByOperator := strings.HasPrefix(line.Actor, access.OperatorPrefix)
 		return endsLease(line) && isByOperator && line.Epoch == r.Epoch
 	})
 	if err != nil {
@@ -102,7 +102,7 @@ type LowerOrdinal struct {
 
 // LowerOrdinal lowers the highest successful ordinal of a scope, so that runs with smaller
 // ordinals are accepted again.
-func (c *Coordinator) LowerOrdinal(ctx context.Context, p access.Person, r LowerOrdinal) (lease.Answer, bool, error) {
+func (c *Coordinator) LowerOrdinal(ctx context.Context, p access.Operator, r LowerOrdinal) (lease.Answer, bool, error) {
 	if err := checkForceRoleAndReason(p, &r.Reason); err != nil {
 		return lease.Answer{}, false, err
 	}
@@ -114,7 +114,7 @@ func (c *Coordinator) LowerOrdinal(ctx context.Context, p access.Person, r Lower
 
 // runOperatorDecision runs a decision about a scope on which the user has the role ForceRelease. The
 // log line has the epoch of the response, unless named has the one that the user gave.
-func (c *Coordinator) runOperatorDecision(ctx context.Context, p access.Person, commandID, text string, sum coordinator.Digests, why string,
+func (c *Coordinator) runOperatorDecision(ctx context.Context, p access.Operator, commandID, text string, sum coordinator.Digests, why string,
 	action func(scope.Scope) decide.Action, named ...zap.Field,
 ) (lease.Answer, bool, error) {
 	view, err := c.loadScopeWithRole(ctx, p, access.ForceRelease, text)
@@ -143,7 +143,7 @@ const maxForceRequests = 1000
 
 // PendingForceReleases lists the force releases that wait for a second operator, the oldest first.
 // Without the text of a scope it lists those of every scope that the user may read.
-func (c *Coordinator) PendingForceReleases(ctx context.Context, p access.Person, text string) ([]lease.PendingForce, error) {
+func (c *Coordinator) PendingForceReleases(ctx context.Context, p access.Operator, text string) ([]lease.PendingForce, error) {
 	if err := checkReadRole(p); err != nil {
 		return nil, err
 	}
@@ -176,12 +176,12 @@ func (c *Coordinator) PendingForceReleases(ctx context.Context, p access.Person,
 	return out, nil
 }
 
-func (c *Coordinator) loadPendingForces(ctx context.Context, p access.Person, view store.ScopeView) ([]lease.PendingForce, error) {
+func (c *Coordinator) loadPendingForces(ctx context.Context, p access.Operator, view store.ScopeView) ([]lease.PendingForce, error) {
 	lines, err := c.readScopeForceRequests(ctx, view.Record.Scope)
 	return c.pendingForcesFromAudit(p, view, lines), err
 }
 
-func (c *Coordinator) pendingForcesFromAudit(p access.Person, view store.ScopeView, lines []lease.Audit) []lease.PendingForce {
+func (c *Coordinator) pendingForcesFromAudit(p access.Operator, view store.ScopeView, lines []lease.Audit) []lease.PendingForce {
 	of := lease.Case{Scope: view.Record, Leases: view.Leases, Sessions: view.Sessions}
 	out := c.core.Facts(c.StoreNow()).PendingForces(c.cfg.Policies.Find(of.Scope.Scope).Policy, of, lines)
 	for i, r := range out {
@@ -200,7 +200,7 @@ func (c *Coordinator) readScopeForceRequests(ctx context.Context, s scope.Scope)
 
 // readForceRequests reads the audit lines of the requests that may not have lapsed yet.
 func (c *Coordinator) readForceRequests(ctx context.Context, f store.AuditFilter) ([]lease.Audit, error) {
-	f.By, f.Since = store.People, c.StoreNow().Add(-lease.MaxSecondPersonWithin)
+	f.By, f.Since = store.Operators, c.StoreNow().Add(-lease.MaxSecondPersonWithin)
 	f.Actions = []string{auditaction.ForceRequested, auditaction.ForceUnreconciledRequested}
 	found, err := c.cfg.Store.FindAudit(ctx, f, nil, maxForceRequests)
 	if err != nil {

@@ -32,7 +32,7 @@ type KeyQuery struct {
 // Keys returns a page of idempotency records, in their present state. Those without an outcome come
 // first, and each part starts with the newest. A record belongs to a tenant and to no scope, so the
 // user must read its whole tenant.
-func (c *Coordinator) Keys(ctx context.Context, p access.Person, q KeyQuery) (none page.Of[idempotency.Record], _ error) {
+func (c *Coordinator) Keys(ctx context.Context, p access.Operator, q KeyQuery) (none page.Of[idempotency.Record], _ error) {
 	states, err := storedStatesFor(q.State)
 	pg, errPage := c.parsePageRequest(page.Named("idempotency", q), q.Page)
 	if err := cmp.Or(checkReadRole(p), err, input.CheckOptionalName("operation", q.Operation), checkOptionalTenant(q.Tenant), errPage); err != nil {
@@ -89,7 +89,7 @@ func (c *Coordinator) newKeyStateResolver(ctx context.Context) (func(idempotency
 }
 
 // fullyReadableTenants lists the tenants of which the user reads every scope. It is nil for all tenants.
-func fullyReadableTenants(p access.Person) []string {
+func fullyReadableTenants(p access.Operator) []string {
 	if p.MayOn(access.Read, access.AllTenants) == nil {
 		return nil
 	}
@@ -117,12 +117,12 @@ type KeyFinding struct {
 	Rerun   bool // nothing has happened, and a retry may execute
 }
 
-func (k KeyFinding) toResolveRequest(p access.Person, rec idempotency.Record) idempotency.ResolveRequest {
+func (k KeyFinding) toResolveRequest(p access.Operator, rec idempotency.Record) idempotency.ResolveRequest {
 	return idempotency.ResolveRequest{Name: rec.Name, Attempt: rec.Attempt, Actor: p.Principal(), Outcome: k.Outcome, Seen: k.Seen, Rerun: k.Rerun}
 }
 
 // ResolveKey records the outcome that an operator has observed. It needs the right to reconcile.
-func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found KeyFinding) (idempotency.Answer, error) {
+func (c *Coordinator) ResolveKey(ctx context.Context, p access.Operator, found KeyFinding) (idempotency.Answer, error) {
 	if err := p.May(access.ForceRelease); err != nil {
 		return idempotency.Answer{}, err
 	}
@@ -147,7 +147,7 @@ func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found Key
 
 // explainUnstoredKey adds who has stored the outcome, unless this request has. It writes a contradiction to
 // the audit log.
-func (c *Coordinator) explainUnstoredKey(ctx context.Context, p access.Person, found KeyFinding, a idempotency.Answer) (idempotency.Answer, error) {
+func (c *Coordinator) explainUnstoredKey(ctx context.Context, p access.Operator, found KeyFinding, a idempotency.Answer) (idempotency.Answer, error) {
 	isKnown := a.Reason == lease.Unchanged || a.Code == idempotency.NotUnknown
 	if !isKnown || a.Record.State == idempotency.InProgress {
 		return a, nil
@@ -199,13 +199,13 @@ func formatKeyOutcome(state idempotency.State, ref string, rerun bool) string {
 }
 
 // findReadableAttempt finds the record of an attempt for a user who reads its tenant.
-func (c *Coordinator) findReadableAttempt(ctx context.Context, p access.Person, id string) (idempotency.Record, error) {
+func (c *Coordinator) findReadableAttempt(ctx context.Context, p access.Operator, id string) (idempotency.Record, error) {
 	return c.findAttemptWithRole(ctx, p, access.Read, id)
 }
 
 // findAttemptWithRole finds the record of an attempt for a user with the role on its whole tenant. One
 // that the user can neither read nor act on looks like none.
-func (c *Coordinator) findAttemptWithRole(ctx context.Context, p access.Person, role access.Role, id string) (idempotency.Record, error) {
+func (c *Coordinator) findAttemptWithRole(ctx context.Context, p access.Operator, role access.Role, id string) (idempotency.Record, error) {
 	if err := input.CheckULID("attempt", id); err != nil {
 		return idempotency.Record{}, err
 	}

@@ -32,12 +32,12 @@ const (
 
 // CreateJoinToken makes a token with which nodes enrol for tenants. Its text is returned once and
 // stored as a hash only.
-func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Person, tenants []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
+func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Operator, tenants []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
 	return c.CreateJoinTokenForNodes(ctx, p, tenants, nil, uses, valid)
 }
 
 // CreateJoinTokenForNodes is CreateJoinToken for the names that match nodes, or for all if that is empty.
-func (c *Coordinator) CreateJoinTokenForNodes(ctx context.Context, p access.Person, tenants, nodes []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
+func (c *Coordinator) CreateJoinTokenForNodes(ctx context.Context, p access.Operator, tenants, nodes []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
 	if err := checkAdminOfAnyTenant(p); err != nil {
 		return "", "", err
 	}
@@ -75,7 +75,7 @@ func (c *Coordinator) CreateJoinTokenForNodes(ctx context.Context, p access.Pers
 	return text, t.Fingerprint(), c.auditJoinToken(ctx, p, auditaction.JoinTokenMade, detail)
 }
 
-func (c *Coordinator) auditJoinToken(ctx context.Context, p access.Person, action, detail string) error {
+func (c *Coordinator) auditJoinToken(ctx context.Context, p access.Operator, action, detail string) error {
 	if err := c.cfg.Store.Record(ctx, lease.Audit{Actor: p.Principal(), Action: action, Reason: detail}); err != nil {
 		return fmt.Errorf("record: %w", err)
 	}
@@ -85,7 +85,7 @@ func (c *Coordinator) auditJoinToken(ctx context.Context, p access.Person, actio
 
 // JoinTokens lists the tokens for the tenants that the user administers, newest first.
 // Those that are spent or expired are kept for a while.
-func (c *Coordinator) JoinTokens(ctx context.Context, p access.Person) ([]store.JoinToken, error) {
+func (c *Coordinator) JoinTokens(ctx context.Context, p access.Operator) ([]store.JoinToken, error) {
 	if err := checkAdminOfAnyTenant(p); err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (c *Coordinator) JoinTokens(ctx context.Context, p access.Person) ([]store.
 }
 
 // RevokeJoinToken invalidates a token. The nodes that joined with it stay.
-func (c *Coordinator) RevokeJoinToken(ctx context.Context, p access.Person, fingerprint string) error {
+func (c *Coordinator) RevokeJoinToken(ctx context.Context, p access.Operator, fingerprint string) error {
 	mine, err := c.JoinTokens(ctx, p)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ const maxRetriedRevocations = 100
 
 // checkTokenRevokedBefore lets the retry of a revocation succeed. Only the audit log knows the token
 // by then, and only the operator who has revoked it may learn that it existed.
-func (c *Coordinator) checkTokenRevokedBefore(ctx context.Context, p access.Person, fingerprint string) error {
+func (c *Coordinator) checkTokenRevokedBefore(ctx context.Context, p access.Operator, fingerprint string) error {
 	own := store.AuditFilter{On: new(""), Actor: p.Principal(), Actions: []string{auditaction.JoinTokenRevoked}}
 	lines, err := c.cfg.Store.FindAudit(ctx, own, nil, maxRetriedRevocations)
 	if err != nil || slices.ContainsFunc(lines, func(l store.AuditLine) bool { return l.Reason == "token "+fingerprint }) {
@@ -140,7 +140,7 @@ func checkNodePatterns(nodes []string) error {
 	return nil
 }
 
-func checkJoinTokenRequest(p access.Person, tenants []string, uses int, valid time.Duration) error {
+func checkJoinTokenRequest(p access.Operator, tenants []string, uses int, valid time.Duration) error {
 	if len(tenants) == 0 {
 		return &input.Error{Field: "tenants", Problem: "must name at least one tenant"}
 	}
@@ -165,7 +165,7 @@ func checkJoinTokenRequest(p access.Person, tenants []string, uses int, valid ti
 }
 
 // JoinTokenPage returns a page of JoinTokens, or all of them if r names no limit.
-func (c *Coordinator) JoinTokenPage(ctx context.Context, p access.Person, r page.Request) (page.Of[store.JoinToken], error) {
+func (c *Coordinator) JoinTokenPage(ctx context.Context, p access.Operator, r page.Request) (page.Of[store.JoinToken], error) {
 	all, err := c.JoinTokens(ctx, p)
 	if err != nil {
 		return page.Of[store.JoinToken]{}, err

@@ -24,9 +24,9 @@ const (
 
 // LeaseHistory is one lease, with what its job has written.
 type LeaseHistory struct {
-	Lease   lease.Lease
-	Effects []lease.Evidence // the newest first
-	IsCut   bool             // the store has more effects than these
+	Lease       lease.Lease
+	Effects     []lease.Evidence // the newest first
+	IsTruncated bool             // the store has more effects than these
 	// FirstRejection is the audit line of the first stale write. It is nil if there was none, or if it
 	// was reported long after the end of the lease.
 	FirstRejection *lease.Audit
@@ -34,7 +34,7 @@ type LeaseHistory struct {
 
 // LeaseHistory reads a lease for a user. Until the node has accounted for the lease, the store has only
 // the effects that were open at a heartbeat, so the sidecar is asked for the latest ones.
-func (c *Coordinator) LeaseHistory(ctx context.Context, p access.Person, id string) (LeaseHistory, error) {
+func (c *Coordinator) LeaseHistory(ctx context.Context, p access.Operator, id string) (LeaseHistory, error) {
 	l, err := c.loadReadableLease(ctx, p, strings.ToUpper(id))
 	if err != nil {
 		return LeaseHistory{}, err
@@ -44,7 +44,7 @@ func (c *Coordinator) LeaseHistory(ctx context.Context, p access.Person, id stri
 		return LeaseHistory{}, fmt.Errorf("read effects: %w", err)
 	}
 	view := ViewOf(p)
-	h := LeaseHistory{Lease: view.Lease(l), Effects: stored[:min(len(stored), maxEffects)], IsCut: len(stored) > maxEffects}
+	h := LeaseHistory{Lease: view.Lease(l), Effects: stored[:min(len(stored), maxEffects)], IsTruncated: len(stored) > maxEffects}
 	if l.HasJob() && !l.Accounted {
 		h.Effects = c.mergeSidecarEffects(ctx, l, h.Effects)
 	}
@@ -60,7 +60,7 @@ func (c *Coordinator) LeaseHistory(ctx context.Context, p access.Person, id stri
 
 // FindLeases returns those of the leases with these ids that are still stored, and that the user reads. It
 // reads one row for each id.
-func (c *Coordinator) FindLeases(ctx context.Context, p access.Person, ids []string) (map[string]*lease.Lease, error) {
+func (c *Coordinator) FindLeases(ctx context.Context, p access.Operator, ids []string) (map[string]*lease.Lease, error) {
 	found := map[string]*lease.Lease{}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
 		l, err := c.cfg.Store.Lease(ctx, id)
@@ -75,7 +75,7 @@ func (c *Coordinator) FindLeases(ctx context.Context, p access.Person, ids []str
 }
 
 // loadReadableLease returns the same error for an unknown lease and for one that the user may not read.
-func (c *Coordinator) loadReadableLease(ctx context.Context, p access.Person, id string) (lease.Lease, error) {
+func (c *Coordinator) loadReadableLease(ctx context.Context, p access.Operator, id string) (lease.Lease, error) {
 	if err := cmp.Or(checkReadRole(p), input.CheckULID("id", id)); err != nil {
 		return lease.Lease{}, err
 	}

@@ -22,13 +22,13 @@ import (
 )
 
 // Readable selects the scopes that a user reads, for the filters of the store.
-func Readable(p access.Person) store.Selection {
+func Readable(p access.Operator) store.Selection {
 	return store.Selection{}.And(p.Patterns(access.Read)...)
 }
 
 // parseScopeSelection checks the filters scope and tenant of a list, and the role Read. It returns the scopes
 // that match both and that the user reads. one is set if the filter is a scope and no pattern.
-func parseScopeSelection(p access.Person, scopeOrPattern, tenant string) (of store.Selection, one scope.Scope, err error) {
+func parseScopeSelection(p access.Operator, scopeOrPattern, tenant string) (of store.Selection, one scope.Scope, err error) {
 	if err := cmp.Or(checkReadRole(p), checkOptionalTenant(tenant)); err != nil {
 		return nil, one, err
 	}
@@ -86,7 +86,7 @@ type LeaseQuery struct {
 }
 
 // toStoreFilter checks every field but State and Page.
-func (q LeaseQuery) toStoreFilter(p access.Person) (store.LeaseFilter, error) {
+func (q LeaseQuery) toStoreFilter(p access.Operator) (store.LeaseFilter, error) {
 	of, one, err := parseScopeSelection(p, q.Scope, q.Tenant)
 	holder, errHolder := parseHolderFilter(q.Holder)
 	if err == nil && q.Node != "" {
@@ -108,7 +108,7 @@ type LeaseRow struct {
 }
 
 // Leases returns a page of the leases that the user reads, newest first.
-func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery) (none page.Of[LeaseRow], _ error) {
+func (c *Coordinator) Leases(ctx context.Context, p access.Operator, q LeaseQuery) (none page.Of[LeaseRow], _ error) {
 	q.Ended = q.Ended || !q.Since.IsZero() || !q.Until.IsZero()
 	f, err := q.toStoreFilter(p)
 	pg, errPage := c.parsePageRequest(page.Named("leases", q), q.Page)
@@ -189,12 +189,12 @@ type EffectRow struct {
 type EffectList struct {
 	page.Of[EffectRow]
 	Unreachable []string // did not answer
-	Cut         []string // have more than EffectQuery.Limit
+	Truncated   []string // have more than EffectQuery.Limit
 }
 
 // Effects asks the connected sidecars for their newest effects, and returns a page of them,
 // newest first.
-func (c *Coordinator) Effects(ctx context.Context, p access.Person, q EffectQuery) (EffectList, error) {
+func (c *Coordinator) Effects(ctx context.Context, p access.Operator, q EffectQuery) (EffectList, error) {
 	s, err := checkListFilters(p, q.Scope, q.Node)
 	if err := cmp.Or(err, input.CheckFilter("state", effect.State(q.State), effect.States())); err != nil {
 		return EffectList{}, err
@@ -211,7 +211,7 @@ func (c *Coordinator) Effects(ctx context.Context, p access.Person, q EffectQuer
 }
 
 // fetchSidecarEffects returns all rows of the list, in no order.
-func (c *Coordinator) fetchSidecarEffects(ctx context.Context, p access.Person, s scope.Scope, q EffectQuery) (out EffectList, err error) {
+func (c *Coordinator) fetchSidecarEffects(ctx context.Context, p access.Operator, s scope.Scope, q EffectQuery) (out EffectList, err error) {
 	nodes, err := c.nodesInSession(ctx, p)
 	if err != nil {
 		return out, err
@@ -226,9 +226,9 @@ func (c *Coordinator) fetchSidecarEffects(ctx context.Context, p access.Person, 
 	asked := c.cfg.Relay.Inspect(ctx, targets, connections.Question{Effects: true, Limit: limit + 1, Scope: s.String(), State: q.State}, 0)
 	out.Unreachable = c.nameMissingNodes(asked, nodes)
 	for _, r := range asked.Reports {
-		if len(r.Effects) > limit || r.IsCut {
+		if len(r.Effects) > limit || r.IsTruncated {
 			r.Effects = r.Effects[:min(len(r.Effects), limit)]
-			out.Cut = append(out.Cut, r.Node)
+			out.Truncated = append(out.Truncated, r.Node)
 		}
 		for _, e := range r.Effects {
 			if p.Reads(e.Scope) && (s.IsZero() || e.Scope == s) && (q.State == "" || string(e.State) == q.State) {
@@ -255,8 +255,8 @@ func (c *Coordinator) addStoredEffects(ctx context.Context, to *EffectList, s sc
 		case listed[e.Effect.ID] || q.Node != "" && q.Node != e.Node || q.State != "" && q.State != string(e.Effect.State):
 		case i < maxEffects:
 			to.Rows = append(to.Rows, EffectRow{Node: e.Node, Effect: e.Effect})
-		case !slices.Contains(to.Cut, e.Node):
-			to.Cut = append(to.Cut, e.Node)
+		case !slices.Contains(to.Truncated, e.Node):
+			to.Truncated = append(to.Truncated, e.Node)
 		}
 	}
 	return err
@@ -274,7 +274,7 @@ type WaiterQuery LeaseQuery
 // Waiters returns a page of the requests for scopes that the user reads. Those that wait come
 // first, in the order in which they are served, each with its position. The others follow, newest
 // first.
-func (c *Coordinator) Waiters(ctx context.Context, p access.Person, q WaiterQuery) (none page.Of[coordinator.Place], _ error) {
+func (c *Coordinator) Waiters(ctx context.Context, p access.Operator, q WaiterQuery) (none page.Of[coordinator.QueuedRequest], _ error) {
 	f, err := q.toStoreFilter(p)
 	pg, errPage := c.parsePageRequest(page.Named("waiters", q), q.Page)
 	if err := cmp.Or(err, errPage); err != nil {
@@ -291,11 +291,11 @@ func (c *Coordinator) Waiters(ctx context.Context, p access.Person, q WaiterQuer
 	if err != nil {
 		return none, err
 	}
-	waiters := page.Map(found, ViewOf(p).Place)
+	waiters := page.Map(found, ViewOf(p).QueuedRequest)
 	return waiters, c.addPositions(ctx, waiters.Rows, f.Scope)
 }
 
-func (q WaiterQuery) toStoreFilter(p access.Person) (store.WaiterFilter, error) {
+func (q WaiterQuery) toStoreFilter(p access.Operator) (store.WaiterFilter, error) {
 	l, err := LeaseQuery(q).toStoreFilter(p)
 	state := waitqueue.State(q.State)
 	f := store.WaiterFilter{Scope: l.Scope, Scopes: l.Scopes, Node: l.Node, Holder: l.Holder, Search: l.Search, FromID: l.FromID, Ended: l.Ended}
@@ -310,7 +310,7 @@ func (q WaiterQuery) toStoreFilter(p access.Person) (store.WaiterFilter, error) 
 
 // addPositions gives each waiting request its position in the queue of one scope. Without a scope
 // it is the position in that visible queue in which the request is furthest back.
-func (c *Coordinator) addPositions(ctx context.Context, waiters []coordinator.Place, in scope.Scope) error {
+func (c *Coordinator) addPositions(ctx context.Context, waiters []coordinator.QueuedRequest, in scope.Scope) error {
 	var waiting []string
 	for _, p := range waiters {
 		if p.Waiter.State == waitqueue.Waiting {
@@ -322,7 +322,7 @@ func (c *Coordinator) addPositions(ctx context.Context, waiters []coordinator.Pl
 	}
 	positions, err := c.cfg.Store.Positions(ctx, waiting)
 	for i, p := range waiters {
-		for _, a := range p.Waiter.Asks {
+		for _, a := range p.Waiter.ScopeRequests {
 			if in.IsZero() || a.Scope == in {
 				waiters[i].Position = max(waiters[i].Position, positions[store.InQueue{Request: p.Waiter.ID, Scope: a.Scope.ID()}])
 			}
@@ -338,11 +338,11 @@ func (c *Coordinator) explainQueue(ctx context.Context, view View, x *Explanatio
 	}
 	waiting, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scope: x.Scope, Limit: coordinator.MostAhead})
 	for i, w := range waiting[:min(len(waiting), shownQueue)] {
-		x.Queue = append(x.Queue, view.Place(w))
+		x.Queue = append(x.Queue, view.QueuedRequest(w))
 		x.Queue[i].Position = i + 1
 	}
 	if i := slices.IndexFunc(waiting, func(w waitqueue.Waiter) bool { return blocksLaterRequests(w, x.Scope) }); i >= 0 {
-		first := view.Place(waiting[i])
+		first := view.QueuedRequest(waiting[i])
 		x.First = &first
 	}
 	return err
@@ -351,13 +351,13 @@ func (c *Coordinator) explainQueue(ctx context.Context, view View, x *Explanatio
 // blocksLaterRequests reports whether later requests for s must wait for w, even when s is free: w waits
 // for all of its scopes together. A parked request lets others pass.
 func blocksLaterRequests(w waitqueue.Waiter, s scope.Scope) bool {
-	return w.Parked == "" && slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return a.Scope == s && w.Takes(a) })
+	return w.Parked == "" && slices.ContainsFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool { return a.Scope == s && w.Takes(a) })
 }
 
 // CountTurnedAway counts for each scope the requests that it has turned away since its time, in
 // one call of the store. The result has no entry for a count of 0, nor for a scope that the user
 // does not read. A count can include requests with the same reason from the minute before.
-func (c *Coordinator) CountTurnedAway(ctx context.Context, p access.Person, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
+func (c *Coordinator) CountTurnedAway(ctx context.Context, p access.Operator, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
 	if err := checkReadRole(p); err != nil {
 		return nil, err
 	}
@@ -367,7 +367,7 @@ func (c *Coordinator) CountTurnedAway(ctx context.Context, p access.Person, sinc
 }
 
 // TurnedAway lists the latest requests that a scope has turned away since a time, newest first.
-func (c *Coordinator) TurnedAway(ctx context.Context, p access.Person, s scope.Scope, since time.Time, limit int) ([]Request, error) {
+func (c *Coordinator) TurnedAway(ctx context.Context, p access.Operator, s scope.Scope, since time.Time, limit int) ([]Request, error) {
 	if err := checkRoleOrHide(p, access.Read, s.String(), scopeNotFoundError(p, s)); err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ type NodeHistory struct {
 
 // NodeHistory returns the latest ended leases of a node, and its audit lines with one of these actions. It has
 // only what the user may read. tenants tell the node from others of its name.
-func (c *Coordinator) NodeHistory(ctx context.Context, p access.Person, node string, tenants, actions []string) (h NodeHistory, err error) {
+func (c *Coordinator) NodeHistory(ctx context.Context, p access.Operator, node string, tenants, actions []string) (h NodeHistory, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeHistoryTimeout)
 	defer cancel()
 	h.Since, err = c.findNodeHistoryStart(ctx)
@@ -83,7 +83,7 @@ func (c *Coordinator) findNodeHistoryStart(ctx context.Context) (time.Time, erro
 	return start, err
 }
 
-func (c *Coordinator) listNodeAuditLines(ctx context.Context, p access.Person, q AuditQuery, scopes store.Selection) ([]store.AuditLine, error) {
+func (c *Coordinator) listNodeAuditLines(ctx context.Context, p access.Operator, q AuditQuery, scopes store.Selection) ([]store.AuditLine, error) {
 	filter, err := c.buildAuditFilter(ctx, p, q)
 	if err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ func (k nodeKey) compare(o nodeKey) int {
 }
 
 // FleetPage returns a page of Fleet.
-func (c *Coordinator) FleetPage(ctx context.Context, p access.Person, q NodeQuery) (none page.Of[NodeRow], _ error) {
+func (c *Coordinator) FleetPage(ctx context.Context, p access.Operator, q NodeQuery) (none page.Of[NodeRow], _ error) {
 	if err := cmp.Or(checkReadRole(p), input.CheckOptionalName("q", q.Search)); err != nil {
 		return none, err
 	}
@@ -56,7 +56,7 @@ func (c *Coordinator) FleetPage(ctx context.Context, p access.Person, q NodeQuer
 		for byKey[key].Name != "" {
 			key.Twin++
 		}
-		if search.MatchesText(n.Name, key.Tenants, n.Standing.Software, n.Via) {
+		if search.MatchesText(n.Name, key.Tenants, n.Stored.Software, n.Via) {
 			byKey[key] = n
 		}
 	}
@@ -67,7 +67,7 @@ func (c *Coordinator) FleetPage(ctx context.Context, p access.Person, q NodeQuer
 
 // Fleet lists the nodes by name: those with a session, and those that connected before or
 // that were decided about. The node of one job is listed only while it has a session.
-func (c *Coordinator) Fleet(ctx context.Context, p access.Person) ([]NodeRow, error) {
+func (c *Coordinator) Fleet(ctx context.Context, p access.Operator) ([]NodeRow, error) {
 	rows, absent, err := c.knownNodes(ctx, p)
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (c *Coordinator) Fleet(ctx context.Context, p access.Person) ([]NodeRow, er
 // NodeRow is a node with its session, as operators see it.
 type NodeRow struct {
 	Name      string
-	Standing  store.Node    // the node's stored record
+	Stored    store.Node    // the node's stored record
 	Session   lease.Session // empty: it has none
 	Tenants   []string      // those the caller may see
 	Connected bool          // to this replica, or, as far as this one knows, to Via
@@ -105,7 +105,7 @@ func (n NodeRow) toConnectionNode() connections.Node {
 }
 
 // Nodes lists the sessions that have not ended.
-func (c *Coordinator) Nodes(ctx context.Context, p access.Person) ([]NodeRow, error) {
+func (c *Coordinator) Nodes(ctx context.Context, p access.Operator) ([]NodeRow, error) {
 	rows, err := c.nodesInSession(ctx, p)
 	if err != nil {
 		return nil, err
@@ -114,14 +114,14 @@ func (c *Coordinator) Nodes(ctx context.Context, p access.Person) ([]NodeRow, er
 }
 
 // nodesInSession is Nodes without the numbers of leases.
-func (c *Coordinator) nodesInSession(ctx context.Context, p access.Person) ([]NodeRow, error) {
+func (c *Coordinator) nodesInSession(ctx context.Context, p access.Operator) ([]NodeRow, error) {
 	rows, _, err := c.knownNodes(ctx, p)
 	return rows, err
 }
 
 // knownNodes reads the nodes of the tenants in which the user reads a scope: those with a
 // session by name, and the others.
-func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present, absent []NodeRow, _ error) {
+func (c *Coordinator) knownNodes(ctx context.Context, p access.Operator) (present, absent []NodeRow, _ error) {
 	if err := checkReadRole(p); err != nil {
 		return nil, nil, err
 	}
@@ -145,7 +145,7 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 		key, tenants := store.NodeKey(s.Node, s.Tenants), view.Tenants(s.Tenants)
 		inSession[key] = true
 		if len(tenants) > 0 {
-			row := NodeRow{Name: s.Node, Standing: of[key], Session: s, Tenants: tenants, Alive: f.AppearsAlive(s), ExpiresIn: f.Remaining(s), Version: s.Version(f.Generation)}
+			row := NodeRow{Name: s.Node, Stored: of[key], Session: s, Tenants: tenants, Alive: f.AppearsAlive(s), ExpiresIn: f.Remaining(s), Version: s.Version(f.Generation)}
 			row.LeasesEndAt = f.ForecastLeasesEnd(s)
 			row.storeHistory = storeHistory
 			row.Connected, row.Via = c.connectedReplica(row)
@@ -154,7 +154,7 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 	}
 	for _, n := range known {
 		if tenants := view.Tenants(n.Tenants); !inSession[store.NodeKey(n.Name, n.Tenants)] && !n.Transient() && (len(tenants) > 0 || view.readsAll()) {
-			absent = append(absent, NodeRow{Name: n.Name, Standing: n, Tenants: tenants})
+			absent = append(absent, NodeRow{Name: n.Name, Stored: n, Tenants: tenants})
 		}
 	}
 	slices.SortStableFunc(present, func(a, b NodeRow) int { return strings.Compare(a.Name, b.Name) })
@@ -168,14 +168,14 @@ func (c *Coordinator) connectedReplica(n NodeRow) (connected bool, via string) {
 	switch {
 	case c.cfg.Connections.Connected(n.toConnectionNode()):
 		return true, c.cfg.Replica
-	case n.ExpiresIn > 0 && n.Standing.Via != "" && n.Standing.Via != c.cfg.Replica:
-		return true, n.Standing.Via
+	case n.ExpiresIn > 0 && n.Stored.Via != "" && n.Stored.Via != c.cfg.Replica:
+		return true, n.Stored.Via
 	}
 	return false, ""
 }
 
 // addLeaseCounts gives each row the number of its leases that the user reads.
-func (c *Coordinator) addLeaseCounts(ctx context.Context, p access.Person, rows []NodeRow) error {
+func (c *Coordinator) addLeaseCounts(ctx context.Context, p access.Operator, rows []NodeRow) error {
 	held, err := c.cfg.Store.HeldBySession(ctx, Readable(p))
 	for i, n := range rows {
 		rows[i].Leases = held[n.Session.ID]
@@ -210,7 +210,7 @@ func (c *Coordinator) isSilentReplica(asked relay.Result, via string) bool {
 
 // Health says how well the node renews its session. now is the store's clock: Coordinator.StoreNow.
 func (n NodeRow) Health(now time.Time) nodehealth.Status {
-	return n.storeHistory.AssessNode(n.Standing.Health, n.Session, now)
+	return n.storeHistory.AssessNode(n.Stored.Health, n.Session, now)
 }
 
 // NodeDecision is an operator's decision about a node.
@@ -224,7 +224,7 @@ type NodeDecision struct {
 // replica renews it; its leases drain until the time that its process trusts
 // has passed. It is notified at once, so that it stops by itself; each replica
 // closes its connections with its next sweep, whether or not it has heard.
-func (c *Coordinator) RevokeNode(ctx context.Context, p access.Person, d NodeDecision) (coordinator.Parting, error) {
+func (c *Coordinator) RevokeNode(ctx context.Context, p access.Operator, d NodeDecision) (coordinator.Parting, error) {
 	n, err := c.checkNodeDecision(ctx, p, &d)
 	if errors.Is(err, coordinator.ErrNotFound) && checkAdminOfTenants(p, nil) == nil && len(d.Tenants) == 0 {
 		n, err = store.Node{Name: d.Node}, nil // any node that comes with that name
@@ -237,7 +237,7 @@ func (c *Coordinator) RevokeNode(ctx context.Context, p access.Person, d NodeDec
 
 // RestoreNode lets a revoked node connect again with the certificate that it has.
 // A node that was removed needs a new certificate, also if it was revoked since.
-func (c *Coordinator) RestoreNode(ctx context.Context, p access.Person, d NodeDecision) error {
+func (c *Coordinator) RestoreNode(ctx context.Context, p access.Operator, d NodeDecision) error {
 	n, err := c.checkNodeDecision(ctx, p, &d)
 	if err != nil {
 		return err
@@ -248,7 +248,7 @@ func (c *Coordinator) RestoreNode(ctx context.Context, p access.Person, d NodeDe
 
 // RemoveNode refuses the certificates that a node has. Its name is free for a
 // new enrolment. A node that is alive must be revoked, or stopped, first.
-func (c *Coordinator) RemoveNode(ctx context.Context, p access.Person, d NodeDecision) (coordinator.Parting, error) {
+func (c *Coordinator) RemoveNode(ctx context.Context, p access.Operator, d NodeDecision) (coordinator.Parting, error) {
 	n, err := c.checkNodeDecision(ctx, p, &d)
 	if err != nil {
 		return coordinator.Parting{}, err
@@ -267,7 +267,7 @@ func (c *Coordinator) RemoveNode(ctx context.Context, p access.Person, d NodeDec
 
 // checkNodeDecision checks rights and input, and finds the node. A node with a tenant that is not
 // the user's looks like an unknown one.
-func (c *Coordinator) checkNodeDecision(ctx context.Context, p access.Person, d *NodeDecision) (store.Node, error) {
+func (c *Coordinator) checkNodeDecision(ctx context.Context, p access.Operator, d *NodeDecision) (store.Node, error) {
 	if err := checkAdminOfAnyTenant(p); err != nil {
 		return store.Node{}, err
 	}
@@ -287,7 +287,7 @@ func (c *Coordinator) checkNodeDecision(ctx context.Context, p access.Person, d 
 
 // selectNamedNode finds the node that a user means among those of its name. Users decide
 // only about a node all of whose tenants they administer.
-func selectNamedNode(p access.Person, named []store.Node, d NodeDecision) (store.Node, error) {
+func selectNamedNode(p access.Operator, named []store.Node, d NodeDecision) (store.Node, error) {
 	var meant []store.Node
 	var whose []string
 	for _, n := range named {
@@ -314,7 +314,7 @@ func selectNamedNode(p access.Person, named []store.Node, d NodeDecision) (store
 
 // nodeNotFoundError names the missing role to a user who reads in all tenants of such a node. To
 // anybody else the node does not exist.
-func nodeNotFoundError(p access.Person, named []store.Node, name string) error {
+func nodeNotFoundError(p access.Operator, named []store.Node, name string) error {
 	reads := p.TenantsWith(access.Read)
 	foreign := func(t string) bool { return !slices.Contains(reads, t) && !slices.Contains(reads, access.AllTenants) }
 	for _, n := range named {
@@ -325,7 +325,7 @@ func nodeNotFoundError(p access.Person, named []store.Node, name string) error {
 	return fmt.Errorf("node %s: %w: it has never connected, or you cannot see all of its tenants", name, coordinator.ErrNotFound)
 }
 
-func (c *Coordinator) setStateAndEndSession(ctx context.Context, p access.Person, n store.Node, to store.NodeState, reason string) (coordinator.Parting, error) {
+func (c *Coordinator) setStateAndEndSession(ctx context.Context, p access.Operator, n store.Node, to store.NodeState, reason string) (coordinator.Parting, error) {
 	n, err := c.setNodeState(ctx, p, n, to, reason)
 	if err != nil {
 		return coordinator.Parting{}, err
@@ -340,7 +340,7 @@ func (c *Coordinator) setStateAndEndSession(ctx context.Context, p access.Person
 // setNodeState stores a decision, and returns the node as it was before. If the node's state has changed since it was read, as it does
 // when the node first connects, it retries: the last decision wins. The engine also gets a decision
 // that repeats the stored one, because a data loss must not undo it.
-func (c *Coordinator) setNodeState(ctx context.Context, p access.Person, n store.Node, to store.NodeState, reason string) (store.Node, error) {
+func (c *Coordinator) setNodeState(ctx context.Context, p access.Operator, n store.Node, to store.NodeState, reason string) (store.Node, error) {
 	const attempts = 3
 	for tried := 1; ; tried++ {
 		change := store.NodeChange{Name: n.Name, Tenants: n.Tenants, From: n.State, To: to, By: p.Principal(), Reason: reason}

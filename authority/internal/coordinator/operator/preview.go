@@ -22,9 +22,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Forecast is what a decision does, found by running its rules on a copy of the records. It names
+// Preview is what a decision does, found by running its rules on a copy of the records. It names
 // only scopes that the user reads, and requests for them.
-type Forecast struct {
+type Preview struct {
 	Rejections []string // why the rules reject the decision, or a part of it
 
 	Ended    []lease.Lease
@@ -42,8 +42,8 @@ type Forecast struct {
 	Partial bool // there are more scopes or requests than a dry run takes
 }
 
-// forecaster runs one decision on a copy, and compares the result with the records before it.
-type forecaster struct {
+// previewer runs one decision on a copy, and compares the result with the records before it.
+type previewer struct {
 	*engine.DryRun
 	before *engine.DryRun
 	scopes []scope.Scope // of the decision
@@ -53,7 +53,7 @@ type forecaster struct {
 	rejections []string
 }
 
-func (c *Coordinator) newForecaster(ctx context.Context, p access.Person, scopes ...scope.Scope) (*forecaster, error) {
+func (c *Coordinator) newPreviewer(ctx context.Context, p access.Operator, scopes ...scope.Scope) (*previewer, error) {
 	if err := checkReadRole(p); err != nil {
 		return nil, err
 	}
@@ -61,17 +61,17 @@ func (c *Coordinator) newForecaster(ctx context.Context, p access.Person, scopes
 	if err != nil {
 		return nil, err
 	}
-	return &forecaster{DryRun: before.Clone(), before: before, scopes: scopes, view: ViewOf(p), policy: c.core.FindPolicyInForce}, nil
+	return &previewer{DryRun: before.Clone(), before: before, scopes: scopes, view: ViewOf(p), policy: c.core.FindPolicyInForce}, nil
 }
 
-// cloneForecaster returns a forecaster for another course of events from here on.
-func (f forecaster) cloneForecaster() *forecaster {
+// clone returns a previewer for another course of events from here on.
+func (f previewer) clone() *previewer {
 	f.DryRun = f.Clone()
 	return &f
 }
 
 // runDecision runs the actions of the decision, and notes those that the rules reject.
-func (f *forecaster) runDecision(actions ...decide.Action) error {
+func (f *previewer) runDecision(actions ...decide.Action) error {
 	results, err := f.Run(actions...)
 	for _, r := range results {
 		f.noteIfRejected(r.Answer)
@@ -79,7 +79,7 @@ func (f *forecaster) runDecision(actions ...decide.Action) error {
 	return err
 }
 
-func (f *forecaster) noteIfRejected(a lease.Answer) {
+func (f *previewer) noteIfRejected(a lease.Answer) {
 	if a.Code != lease.Rejected && a.Code != lease.Busy {
 		return
 	}
@@ -88,15 +88,15 @@ func (f *forecaster) noteIfRejected(a lease.Answer) {
 	}
 }
 
-func (f *forecaster) buildForecast() Forecast {
-	out := Forecast{Rejections: f.rejections, Partial: f.Partial}
+func (f *previewer) buildPreview() Preview {
+	out := Preview{Rejections: f.rejections, Partial: f.Partial}
 	f.compareScopes(&out)
 	f.compareLeases(&out)
 	f.compareQueues(&out)
 	return out
 }
 
-func (f *forecaster) compareScopes(out *Forecast) {
+func (f *previewer) compareScopes(out *Preview) {
 	for _, sc := range slices.SortedFunc(maps.Keys(f.Scopes), scope.Scope.Compare) {
 		wasOpen, isOpen := f.before.IsOpen(sc), f.IsOpen(sc)
 		switch {
@@ -113,7 +113,7 @@ func (f *forecaster) compareScopes(out *Forecast) {
 	}
 }
 
-func (f *forecaster) compareLeases(out *Forecast) {
+func (f *previewer) compareLeases(out *Preview) {
 	for _, id := range slices.Sorted(maps.Keys(f.before.Leases)) {
 		switch l := f.Leases[id]; {
 		case f.before.Leases[id].State == lease.Ended || !f.view.Reads(l.Scope):
@@ -126,7 +126,7 @@ func (f *forecaster) compareLeases(out *Forecast) {
 }
 
 // compareQueues leaves out the requests for other scopes that the decision does not change.
-func (f *forecaster) compareQueues(out *Forecast) {
+func (f *previewer) compareQueues(out *Preview) {
 	for _, w := range slices.SortedFunc(maps.Values(f.Waiters), compareQueueOrder) {
 		to := &out.Waiting
 		switch {
@@ -141,7 +141,7 @@ func (f *forecaster) compareQueues(out *Forecast) {
 		case !slices.ContainsFunc(w.Scopes(), func(sc scope.Scope) bool { return slices.Contains(f.scopes, sc) }):
 			continue
 		}
-		*to = append(*to, f.view.Place(w).Waiter)
+		*to = append(*to, f.view.QueuedRequest(w).Waiter)
 	}
 }
 
@@ -150,21 +150,21 @@ func compareQueueOrder(a, b waitqueue.Waiter) int { return a.Key().Compare(b.Key
 // previewText stands for the reason that the user has not typed yet.
 const previewText = "preview"
 
-// ReleaseForecast is what a force release does. The authority cannot know how a running job will end,
-// so it has a Forecast for each end.
-type ReleaseForecast struct {
-	Forecast                // if the job stops cleanly, or nothing runs
-	Unclean       *Forecast // if it leaves an unknown outcome, or its node does not confirm; nil: nothing runs
+// ReleasePreview is what a force release does. The authority cannot know how a running job will end,
+// so it has a Preview for each end.
+type ReleasePreview struct {
+	Preview                // if the job stops cleanly, or nothing runs
+	Unclean       *Preview // if it leaves an unknown outcome, or its node does not confirm; nil: nothing runs
 	Within        time.Duration
-	NeedsApproval bool // the decision only records a request; the forecasts are for its approval
+	NeedsApproval bool // the decision only records a request; the previews are for its approval
 }
 
-// ForecastForceRelease is the dry run of ForceRelease. It needs only the role Read.
-func (c *Coordinator) ForecastForceRelease(ctx context.Context, p access.Person, s scope.Scope, e epoch.Epoch, acceptUnreconciled bool) (out ReleaseForecast, _ error) {
+// PreviewForceRelease is the dry run of ForceRelease. It needs only the role Read.
+func (c *Coordinator) PreviewForceRelease(ctx context.Context, p access.Operator, s scope.Scope, e epoch.Epoch, acceptUnreconciled bool) (out ReleasePreview, _ error) {
 	if err := checkRoleOrHide(p, access.Read, s.String(), scopeNotFoundError(p, s)); err != nil {
 		return out, err
 	}
-	f, err := c.newForecaster(ctx, p, s)
+	f, err := c.newPreviewer(ctx, p, s)
 	if err != nil {
 		return out, err
 	}
@@ -184,35 +184,35 @@ func (c *Coordinator) ForecastForceRelease(ctx context.Context, p access.Person,
 	a := results[0].Answer
 	f.noteIfRejected(a)
 	if a.Code == lease.IsDraining {
-		unclean := f.cloneForecaster()
+		unclean := f.clone()
 		out.Within = c.ForecastEnd(f.policy(f.Scopes[s]), *a.Lease, f.Session(a.Lease.Session)).Sub(c.StoreNow())
 		err = errors.Join(f.releaseAsHolder(*a.Lease, lease.Quiescence{Interrupted: true}), unclean.releaseAsHolder(*a.Lease, lease.Quiescence{Unknown: 1}))
-		out.Unclean = new(unclean.buildForecast())
+		out.Unclean = new(unclean.buildPreview())
 	}
-	out.Forecast = f.buildForecast()
+	out.Preview = f.buildPreview()
 	return out, err
 }
 
 // releaseAsHolder sends the release that the sidecar sends when its job has stopped.
-func (f *forecaster) releaseAsHolder(l lease.Lease, left lease.Quiescence) error {
+func (f *previewer) releaseAsHolder(l lease.Lease, left lease.Quiescence) error {
 	ref := lease.Ref{Session: l.Session, Nonce: f.Session(l.Session).Nonce, Lease: l.ID, Epoch: l.Epoch}
 	_, err := f.Run(decide.Release(l.Scope, lease.ReleaseRequest{Ref: ref, Why: lease.Released, Quiescence: left}))
 	return err
 }
 
-// RevokeForecast is what the revocation of a node has done when its leases have drained.
-type RevokeForecast struct {
-	Forecast
+// RevokePreview is what the revocation of a node has done when its leases have drained.
+type RevokePreview struct {
+	Preview
 	Within time.Duration
 }
 
-// ForecastRevokeNode is the dry run of RevokeNode, for a row of Fleet.
-func (c *Coordinator) ForecastRevokeNode(ctx context.Context, p access.Person, n NodeRow) (out RevokeForecast, _ error) {
+// PreviewRevokeNode is the dry run of RevokeNode, for a row of Fleet.
+func (c *Coordinator) PreviewRevokeNode(ctx context.Context, p access.Operator, n NodeRow) (out RevokePreview, _ error) {
 	scopes, err := c.listScopesOfSession(ctx, n.Session)
 	if err != nil {
 		return out, err
 	}
-	f, err := c.newForecaster(ctx, p, scopes...)
+	f, err := c.newPreviewer(ctx, p, scopes...)
 	if err != nil {
 		return out, err
 	}
@@ -231,7 +231,7 @@ func (c *Coordinator) ForecastRevokeNode(ctx context.Context, p access.Person, n
 		}
 	}
 	err = f.Advance(results[0].Answer.RetryAfter+c.cfg.Policies.LongestDelay(), n.Session.ID)
-	out.Forecast = f.buildForecast()
+	out.Preview = f.buildPreview()
 	return out, err
 }
 
@@ -250,9 +250,9 @@ func (c *Coordinator) listScopesOfSession(ctx context.Context, s lease.Session) 
 	return scopes, err
 }
 
-// ForecastResolveKey is the dry run of ResolveKey. For each finding about one attempt, it returns the
+// PreviewResolveKey is the dry run of ResolveKey. For each finding about one attempt, it returns the
 // response that a retry of the request then gets, or the rejection of the finding.
-func (c *Coordinator) ForecastResolveKey(ctx context.Context, p access.Person, attempt string, findings []KeyFinding) ([]idempotency.Answer, error) {
+func (c *Coordinator) PreviewResolveKey(ctx context.Context, p access.Operator, attempt string, findings []KeyFinding) ([]idempotency.Answer, error) {
 	rec, err := c.findReadableAttempt(ctx, p, attempt)
 	if err != nil {
 		return nil, err
@@ -277,16 +277,16 @@ func (c *Coordinator) ForecastResolveKey(ctx context.Context, p access.Person, a
 	return out, nil
 }
 
-// ForecastReopen is the dry run of Reopen for a user who gives every call an outcome, and waits for no
+// PreviewReopen is the dry run of Reopen for a user who gives every call an outcome, and waits for no
 // silent node.
-func (c *Coordinator) ForecastReopen(ctx context.Context, p access.Person, closed []Closure) (Forecast, error) {
+func (c *Coordinator) PreviewReopen(ctx context.Context, p access.Operator, closed []Closure) (Preview, error) {
 	scopes := make([]scope.Scope, len(closed))
 	for i, one := range closed {
 		scopes[i] = one.Record.Scope
 	}
-	f, err := c.newForecaster(ctx, p, scopes...)
+	f, err := c.newPreviewer(ctx, p, scopes...)
 	if err != nil {
-		return Forecast{}, err
+		return Preview{}, err
 	}
 	var actions []decide.Action
 	silent := silentNodeCache{}
@@ -297,7 +297,7 @@ func (c *Coordinator) ForecastReopen(ctx context.Context, p access.Person, close
 		}
 		cmd, refusal, err := c.buildReopenCommand(ctx, p, Reopening{CommandID: c.cfg.NewID(), Seen: previewText, Without: one.Silent}, checked, one.Record.Scope, silent)
 		if err != nil {
-			return Forecast{}, err
+			return Preview{}, err
 		}
 		f.noteIfRejected(refusal)
 		if refusal.Code == "" {
@@ -305,63 +305,63 @@ func (c *Coordinator) ForecastReopen(ctx context.Context, p access.Person, close
 		}
 	}
 	err = f.runDecision(actions...)
-	return f.buildForecast(), err
+	return f.buildPreview(), err
 }
 
-// ForecastPrioritize is the dry run of Prioritize.
-func (c *Coordinator) ForecastPrioritize(ctx context.Context, p access.Person, request string, priority int) (Forecast, error) {
+// PreviewPrioritize is the dry run of Prioritize.
+func (c *Coordinator) PreviewPrioritize(ctx context.Context, p access.Operator, request string, priority int) (Preview, error) {
 	w, err := c.checkPriorityChange(ctx, p, NewPriority{Request: request, Priority: priority, Reason: previewText})
 	if err != nil {
-		return Forecast{}, err
+		return Preview{}, err
 	}
-	f, err := c.newForecaster(ctx, p, w.Scopes()...)
+	f, err := c.newPreviewer(ctx, p, w.Scopes()...)
 	if err == nil {
 		err = c.cfg.Engine.AddDeadlockCandidates(ctx, f.DryRun)
 	}
 	if err != nil {
-		return Forecast{}, err
+		return Preview{}, err
 	}
 	err = f.runDecision(decide.Prioritize(decide.NewPriority{Request: w.ID, Scopes: w.Scopes(), Priority: priority, Actor: p.Principal(), Reason: previewText}))
-	return f.buildForecast(), err
+	return f.buildPreview(), err
 }
 
-// ForecastReservation is the dry run of CreateReservation. It shows the moment of the decision, also if
+// PreviewReservation is the dry run of CreateReservation. It shows the moment of the decision, also if
 // the reservation starts later.
-func (c *Coordinator) ForecastReservation(ctx context.Context, p access.Person, r Promise) (Forecast, error) {
+func (c *Coordinator) PreviewReservation(ctx context.Context, p access.Operator, r ReservationRequest) (Preview, error) {
 	r.Why = cmp.Or(r.Why, previewText)
 	want, on, err := c.checkReservation(p, r)
 	if err != nil {
-		return Forecast{}, err
+		return Preview{}, err
 	}
 	scopes, err := c.listAffectedScopes(ctx, want, on)
 	if err != nil {
-		return Forecast{}, err
+		return Preview{}, err
 	}
-	f, err := c.newForecaster(ctx, p, scopes...)
+	f, err := c.newPreviewer(ctx, p, scopes...)
 	if err != nil {
-		return Forecast{}, err
+		return Preview{}, err
 	}
 	err = f.runDecision(c.buildReserveAction(p, on, want, r.For))
-	return f.buildForecast(), err
+	return f.buildPreview(), err
 }
 
-// ForecastReleaseReservation is the dry run of ReleaseReservation.
-func (c *Coordinator) ForecastReleaseReservation(ctx context.Context, p access.Person, id string) (Forecast, error) {
+// PreviewReleaseReservation is the dry run of ReleaseReservation.
+func (c *Coordinator) PreviewReleaseReservation(ctx context.Context, p access.Operator, id string) (Preview, error) {
 	found, on, err := c.findReservationToChange(ctx, p, id)
 	if err != nil {
-		return Forecast{}, err
+		return Preview{}, err
 	}
 	scopes, err := c.listAffectedScopes(ctx, found, on)
 	if err != nil {
-		return Forecast{}, err
+		return Preview{}, err
 	}
-	f, err := c.newForecaster(ctx, p, scopes...)
+	f, err := c.newPreviewer(ctx, p, scopes...)
 	if err != nil {
-		return Forecast{}, err
+		return Preview{}, err
 	}
 	f.AddReservation(found)
-	err = f.runDecision(decide.Unreserve(on, lease.PromiseRequest{Seen: found, Actor: p.Principal(), Why: previewText}))
-	return f.buildForecast(), err
+	err = f.runDecision(decide.Unreserve(on, lease.ReservationRequest{Seen: found, Actor: p.Principal(), Why: previewText}))
+	return f.buildPreview(), err
 }
 
 // listAffectedScopes returns the scope of a reservation, or those of a freeze that are waited for.

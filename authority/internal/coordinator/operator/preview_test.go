@@ -29,7 +29,7 @@ func (c *transactionCounter) Transact(ctx context.Context, b store.Batch, decide
 	return c.Store.Transact(ctx, b, decide)
 }
 
-func TestAForecastFollowsSetsWithoutATransactionAndHidesOtherTenants(t *testing.T) {
+func TestAPreviewFollowsSetsWithoutATransactionAndHidesOtherTenants(t *testing.T) {
 	t.Parallel()
 	const own, foreign = "acme/environment:prod", "globex/environment:prod"
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
@@ -38,25 +38,25 @@ func TestAForecastFollowsSetsWithoutATransactionAndHidesOtherTenants(t *testing.
 		node := r.Register("node-a", "")
 		held := node.Hold(own, "web-6")
 		set := node.Acquisition(own, "set", time.Hour)
-		set.Asks = append(set.Asks, nodes.Ask{Scope: foreign, Lease: ulid.Make().String()})
+		set.ScopeRequests = append(set.ScopeRequests, nodes.ScopeRequest{Scope: foreign, Lease: ulid.Make().String()})
 		node.Acquire(set, lease.Queued)
 		node.Acquire(node.Acquisition(foreign, "secret", time.Hour), lease.Queued)
 		r.Engine.Close() // so that no follow-up transaction runs any more
 		before := counter.begun.Load()
 
-		all, err := r.Operator.ForecastForceRelease(t.Context(), replicatest.Admin(), held.Scope, held.Epoch, false)
+		all, err := r.Operator.PreviewForceRelease(t.Context(), replicatest.Admin(), held.Scope, held.Epoch, false)
 		require.NoError(t, err)
 		require.Equal(t, "set", all.Granted[0].Holder.ID)
 		require.Equal(t, "set", all.Unclean.Parked[0].Holder.ID)
 		require.Equal(t, "secret", all.Unclean.Granted[0].Holder.ID, "the parked set lets it pass")
 
-		reader := access.Person{Name: "dev", Roles: []access.Role{access.Read}, Tenants: []string{"acme"}}
-		seen, err := r.Operator.ForecastForceRelease(t.Context(), reader, held.Scope, held.Epoch, false)
+		reader := access.Operator{Name: "dev", Roles: []access.Role{access.Read}, Tenants: []string{"acme"}}
+		seen, err := r.Operator.PreviewForceRelease(t.Context(), reader, held.Scope, held.Epoch, false)
 		require.NoError(t, err)
-		require.Len(t, seen.Granted[0].Asks, 1)
+		require.Len(t, seen.Granted[0].ScopeRequests, 1)
 		require.Empty(t, seen.Unclean.Granted)
 		reader.Tenants = []string{"globex"}
-		_, err = r.Operator.ForecastForceRelease(t.Context(), reader, held.Scope, held.Epoch, false)
+		_, err = r.Operator.PreviewForceRelease(t.Context(), reader, held.Scope, held.Epoch, false)
 		require.ErrorIs(t, err, coordinator.ErrNotFound)
 		require.Equal(t, before, counter.begun.Load())
 	})

@@ -27,11 +27,11 @@ type noScanStore struct{ store.Store }
 func (noScanStore) Sessions(context.Context) ([]lease.Session, error)     { return nil, errFullScan }
 func (noScanStore) OpenEffects(context.Context) ([]lease.Evidence, error) { return nil, errFullScan }
 
-func (s noScanStore) Promises(ctx context.Context, f store.PromiseFilter) ([]reservation.Reservation, error) {
+func (s noScanStore) ListReservations(ctx context.Context, f store.ReservationFilter) ([]reservation.Reservation, error) {
 	if f.ID == "" {
 		return nil, errFullScan
 	}
-	return s.Store.Promises(ctx, f)
+	return s.Store.ListReservations(ctx, f)
 }
 
 func (s noScanStore) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lease.Lease, error) {
@@ -50,7 +50,7 @@ func TestAForecastReadsOnlyTheRecordsOfItsScopes(t *testing.T) {
 		a, b := r.Register("node-a", ""), r.Register("node-b", "")
 		held := a.Hold(prod, "web-6")
 		b.Acquire(b.Acquisition(prod, "web-7", time.Hour), lease.Queued)
-		released, err := r.Operator.ForecastForceRelease(t.Context(), admin, held.Scope, held.Epoch, false)
+		released, err := r.Operator.PreviewForceRelease(t.Context(), admin, held.Scope, held.Epoch, false)
 		require.NoError(t, err)
 		require.Len(t, released.Granted, 1, "the session of the waiter is alive")
 
@@ -61,7 +61,7 @@ func TestAForecastReadsOnlyTheRecordsOfItsScopes(t *testing.T) {
 		require.True(t, blocked.Leases[held.ID].Unsettled)
 
 		for on, kind := range map[string]reservation.Kind{prod: reservation.Units, prod + "-eu": reservation.Units, "acme/custom:*": reservation.Freeze, "globex/*": reservation.Freeze} {
-			made, _, err := r.Operator.CreateReservation(t.Context(), admin, operator.Promise{
+			made, _, err := r.Operator.CreateReservation(t.Context(), admin, operator.ReservationRequest{
 				CommandID: ulid.Make().String(),
 				Kind:      kind,
 				On:        on,
@@ -71,7 +71,7 @@ func TestAForecastReadsOnlyTheRecordsOfItsScopes(t *testing.T) {
 			})
 			require.NoError(t, err)
 			require.Equal(t, lease.Done, made.Code, made.Detail)
-			lifted, err := r.Operator.ForecastReleaseReservation(t.Context(), admin, made.Reservation.ID)
+			lifted, err := r.Operator.PreviewReleaseReservation(t.Context(), admin, made.Reservation.ID)
 			require.NoError(t, err)
 			require.Empty(t, lifted.Rejections, on)
 		}

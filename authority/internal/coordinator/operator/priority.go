@@ -29,13 +29,13 @@ type NewPriority struct {
 
 // MayPrioritize reports whether a user may change the order of the queue of a scope. That ends
 // nobody's work, so the role for reservations is enough. The role to force a release allows it too.
-func MayPrioritize(p access.Person, s scope.Scope) bool {
+func MayPrioritize(p access.Operator, s scope.Scope) bool {
 	return p.MayOn(access.ManageReservation, s.String()) == nil || p.MayOn(access.ForceRelease, s.String()) == nil
 }
 
 // Prioritize gives a waiting request the place that it would have if it had come with that
 // priority. The user needs MayPrioritize on each of its scopes.
-func (c *Coordinator) Prioritize(ctx context.Context, p access.Person, r NewPriority) (lease.Answer, bool, error) {
+func (c *Coordinator) Prioritize(ctx context.Context, p access.Operator, r NewPriority) (lease.Answer, bool, error) {
 	r.Request, r.Reason = strings.ToUpper(r.Request), strings.TrimSpace(r.Reason)
 	w, err := c.checkPriorityChange(ctx, p, r)
 	if err != nil {
@@ -53,7 +53,7 @@ func (c *Coordinator) Prioritize(ctx context.Context, p access.Person, r NewPrio
 		Reason:   r.Reason,
 	})))
 	if err == nil && !replayed {
-		c.cfg.Log.Warn("decided by an operator", zap.String("action", string(decide.VerbPrioritize)), zap.Stringer("scope", w.Asks[0].Scope), zap.String("request", w.ID),
+		c.cfg.Log.Warn("decided by an operator", zap.String("action", string(decide.VerbPrioritize)), zap.Stringer("scope", w.ScopeRequests[0].Scope), zap.String("request", w.ID),
 			zap.String("actor", p.Principal()), zap.String("reason", r.Reason), zap.String("state", string(a.Code)), zap.String("detail", a.Detail))
 	}
 	if err == nil && a.Reason == lease.Unchanged {
@@ -63,8 +63,8 @@ func (c *Coordinator) Prioritize(ctx context.Context, p access.Person, r NewPrio
 }
 
 // describeSamePriority adds who has moved the request before, if anybody has.
-func (c *Coordinator) describeSamePriority(ctx context.Context, p access.Person, w waitqueue.Waiter, detail string) (string, error) {
-	line, err := c.core.FindEarlierDecision(ctx, w.Asks[0].Scope.String(), func(line lease.Audit) bool {
+func (c *Coordinator) describeSamePriority(ctx context.Context, p access.Operator, w waitqueue.Waiter, detail string) (string, error) {
+	line, err := c.core.FindEarlierDecision(ctx, w.ScopeRequests[0].Scope.String(), func(line lease.Audit) bool {
 		// An audit line has no field for a request.
 		return line.Action == auditaction.PriorityChanged && strings.HasPrefix(line.Reason, "request "+w.ID+" ")
 	})
@@ -72,7 +72,7 @@ func (c *Coordinator) describeSamePriority(ctx context.Context, p access.Person,
 }
 
 // checkPriorityChange checks rights and values, and finds the request.
-func (c *Coordinator) checkPriorityChange(ctx context.Context, p access.Person, r NewPriority) (w waitqueue.Waiter, err error) {
+func (c *Coordinator) checkPriorityChange(ctx context.Context, p access.Operator, r NewPriority) (w waitqueue.Waiter, err error) {
 	if denied := p.May(access.ManageReservation); denied != nil && p.May(access.ForceRelease) != nil {
 		return w, denied
 	}
@@ -90,7 +90,7 @@ func (c *Coordinator) checkPriorityChange(ctx context.Context, p access.Person, 
 	}
 	for _, s := range w.Scopes() {
 		if !MayPrioritize(p, s) {
-			return w, &access.DeniedError{Person: p.Name, Role: access.ManageReservation, On: ViewOf(p).Scope(s)}
+			return w, &access.DeniedError{Operator: p.Name, Role: access.ManageReservation, On: ViewOf(p).Scope(s)}
 		}
 	}
 	return w, nil

@@ -19,7 +19,7 @@ import (
 
 // Evidence is what an operator needs to reconcile a scope. It refuses one of another site, unless this
 // site still has a lease there that is not settled.
-func (c *Coordinator) Evidence(ctx context.Context, p access.Person, text string) (coordinator.Left, error) {
+func (c *Coordinator) Evidence(ctx context.Context, p access.Operator, text string) (coordinator.Left, error) {
 	if err := checkReadRole(p); err != nil {
 		return coordinator.Left{}, err
 	}
@@ -60,8 +60,8 @@ func (v View) redactLeft(l coordinator.Left) coordinator.Left {
 	return l
 }
 
-// PersonClaim is an operator's request to reconcile a scope that is not open.
-type PersonClaim struct {
+// OperatorClaim is an operator's request to reconcile a scope that is not open.
+type OperatorClaim struct {
 	CommandID string
 	Scope     string
 	Reason    string
@@ -70,7 +70,7 @@ type PersonClaim struct {
 
 // Reconcile gives the user the lease to reconcile. A quarantined scope needs
 // the right to administer.
-func (c *Coordinator) Reconcile(ctx context.Context, p access.Person, r PersonClaim) (lease.Answer, bool, error) {
+func (c *Coordinator) Reconcile(ctx context.Context, p access.Operator, r OperatorClaim) (lease.Answer, bool, error) {
 	if err := checkForceRoleAndReason(p, &r.Reason); err != nil {
 		return lease.Answer{}, false, err
 	}
@@ -98,7 +98,7 @@ func (c *Coordinator) Reconcile(ctx context.Context, p access.Person, r PersonCl
 }
 
 // Resolve records what an operator found, and reopens the scope.
-func (c *Coordinator) Resolve(ctx context.Context, p access.Person, commandID, text string, found coordinator.Finding) (lease.Answer, bool, error) {
+func (c *Coordinator) Resolve(ctx context.Context, p access.Operator, commandID, text string, found coordinator.Finding) (lease.Answer, bool, error) {
 	if err := p.May(access.ForceRelease); err != nil {
 		return lease.Answer{}, false, err
 	}
@@ -133,7 +133,7 @@ func (c *Coordinator) Resolve(ctx context.Context, p access.Person, commandID, t
 
 // explainUnstored adds what was decided before to an answer that has stored nothing, and refuses a contradiction.
 // The user must have the role to reopen the scope.
-func (c *Coordinator) explainUnstored(ctx context.Context, p access.Person, text string, said []lease.Resolution, a lease.Answer) (lease.Answer, error) {
+func (c *Coordinator) explainUnstored(ctx context.Context, p access.Operator, text string, said []lease.Resolution, a lease.Answer) (lease.Answer, error) {
 	if a.Code == lease.Done || a.Reason == lease.OtherSite {
 		return a, nil
 	}
@@ -188,7 +188,7 @@ func (r Reopened) Open() bool {
 // Reopen decides each scope by itself, and responds in the order of the request. A scope that is
 // refused stays as it was. After an error some scopes may be open: the same request with the same
 // command id finishes the others.
-func (c *Coordinator) Reopen(ctx context.Context, p access.Person, r Reopening) ([]Reopened, error) {
+func (c *Coordinator) Reopen(ctx context.Context, p access.Operator, r Reopening) ([]Reopened, error) {
 	r.Seen = strings.TrimSpace(r.Seen)
 	scopes, err := r.validateAndParseScopes(p)
 	if err != nil {
@@ -228,7 +228,7 @@ func (c *Coordinator) Reopen(ctx context.Context, p access.Person, r Reopening) 
 	return out, err
 }
 
-func (c *Coordinator) explainReopening(ctx context.Context, p access.Person, text string, said []lease.Resolution, a lease.Answer) (lease.Answer, error) {
+func (c *Coordinator) explainReopening(ctx context.Context, p access.Operator, text string, said []lease.Resolution, a lease.Answer) (lease.Answer, error) {
 	if a.Reason == lease.ScopeQuarantined {
 		a.Detail = "a quarantined scope needs the role " + string(access.Admin) + ", which " + p.Name + " lacks on it"
 	}
@@ -236,7 +236,7 @@ func (c *Coordinator) explainReopening(ctx context.Context, p access.Person, tex
 }
 
 // buildReopenCommand returns the command for one scope, or its refusal.
-func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r Reopening, one Checked, s scope.Scope, silent silentNodeCache) (cmd decide.Command, refusal lease.Answer, err error) {
+func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Operator, r Reopening, one Checked, s scope.Scope, silent silentNodeCache) (cmd decide.Command, refusal lease.Answer, err error) {
 	if err := p.MayOn(access.ForceRelease, s.String()); err != nil {
 		return cmd, lease.Answer{Code: lease.Rejected, Reason: Denied, Detail: err.Error()}, nil
 	}
@@ -280,7 +280,7 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 	})), refusal, err
 }
 
-func (c *Coordinator) logReopened(p access.Person, seen string, r Reopened) {
+func (c *Coordinator) logReopened(p access.Operator, seen string, r Reopened) {
 	if !r.Replayed {
 		c.cfg.Log.Warn("decided by an operator", zap.String("action", "reopen"), zap.String("scope", r.Scope), zap.Stringer("epoch", r.Answer.Epoch),
 			zap.String("actor", p.Principal()), zap.String("reason", seen), zap.String("state", string(r.Answer.Code)), zap.String("detail", r.Answer.Detail))
@@ -288,7 +288,7 @@ func (c *Coordinator) logReopened(p access.Person, seen string, r Reopened) {
 }
 
 // validateAndParseScopes returns the scopes of a request that is well formed.
-func (r Reopening) validateAndParseScopes(p access.Person) ([]scope.Scope, error) {
+func (r Reopening) validateAndParseScopes(p access.Operator) ([]scope.Scope, error) {
 	if err := p.May(access.ForceRelease); err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ type RecoveryState struct {
 }
 
 // RecoveryState returns that state for the tenants of which a user reads anything.
-func (c *Coordinator) RecoveryState(p access.Person) RecoveryState {
+func (c *Coordinator) RecoveryState(p access.Operator) RecoveryState {
 	loss := c.cfg.Engine.DataLoss()
 	if !loss.IsOpen() {
 		return RecoveryState{}
@@ -65,7 +65,7 @@ type RecoveryEnd struct {
 }
 
 // PreviewRecoveryEnd returns what EndRecovery would open now, and needs the same rights.
-func (c *Coordinator) PreviewRecoveryEnd(ctx context.Context, p access.Person) (RecoveryEnd, error) {
+func (c *Coordinator) PreviewRecoveryEnd(ctx context.Context, p access.Operator) (RecoveryEnd, error) {
 	if err := checkAdminOfTenants(p, nil); err != nil {
 		return RecoveryEnd{}, err
 	}
@@ -104,7 +104,7 @@ func (e *RecoveryEnd) addScope(c Closure) {
 	name := c.Record.Scope.String()
 	hasNothingLeft := len(c.Unsettled) == 0 && c.Present.ID == ""
 	isReset := c.Cause == CauseReset || c.Cause == CauseResetting
-	needsNoReset := c.Cause == CauseHistoryCut || (isReset && c.Record.Epoch == 0)
+	needsNoReset := c.Cause == CauseDataLoss || (isReset && c.Record.Epoch == 0)
 	switch {
 	case hasNothingLeft && needsNoReset:
 		e.Opening = append(e.Opening, name)
@@ -117,7 +117,7 @@ func (e *RecoveryEnd) addScope(c Closure) {
 
 // EndRecovery lets the scopes that wait for an operator since a restore open as after a failover:
 // by the reports of nodes, or by a reset hook. It changes nothing if none waits, so it can be retried.
-func (c *Coordinator) EndRecovery(ctx context.Context, p access.Person, r Reopening) error {
+func (c *Coordinator) EndRecovery(ctx context.Context, p access.Operator, r Reopening) error {
 	if err := checkAdminOfTenants(p, nil); err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ type Request struct {
 const refusalStoreDelay = 5 * time.Second
 
 // ExplainRequest says what has become of the request or the lease with an id.
-func (c *Coordinator) ExplainRequest(ctx context.Context, p access.Person, id string) (Request, error) {
+func (c *Coordinator) ExplainRequest(ctx context.Context, p access.Operator, id string) (Request, error) {
 	r, err := c.readRequest(ctx, p, id)
 	if err != nil {
 		return Request{}, err
@@ -78,7 +78,7 @@ func (c *Coordinator) forecastRequest(ctx context.Context, r Request, scopes []s
 	return c.forecastJob(ctx, r.waiter, inputs)
 }
 
-func (c *Coordinator) readRequest(ctx context.Context, p access.Person, id string) (Request, error) {
+func (c *Coordinator) readRequest(ctx context.Context, p access.Operator, id string) (Request, error) {
 	if err := checkReadRole(p); err != nil {
 		return Request{}, err
 	}
@@ -131,7 +131,7 @@ func (c *Coordinator) findRequest(ctx context.Context, id string) (Request, erro
 	case rec != nil:
 		return refusalToRequest(*rec, true), nil
 	case w.State == waitqueue.Left:
-		return refusalToRequest(refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.Asks[0].Scope, At: w.EndedAt, Reason: w.ShownReason(), Detail: w.Detail}, false), nil
+		return refusalToRequest(refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.ScopeRequests[0].Scope, At: w.EndedAt, Reason: w.ShownReason(), Detail: w.Detail}, false), nil
 	}
 	l, err := c.cfg.Store.Lease(ctx, id)
 	if l == nil {
@@ -180,7 +180,7 @@ func (c *Coordinator) describeWaitingRequest(ctx context.Context, w waitqueue.Wa
 
 func (c *Coordinator) describeGrantedRequest(ctx context.Context, w waitqueue.Waiter) (Request, error) {
 	r := Request{State: RequestGranted, Record: refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), At: w.EndedAt}}
-	for _, a := range w.LeaseAsks() {
+	for _, a := range w.LeaseRequests() {
 		l, err := c.cfg.Store.Lease(ctx, a.Lease)
 		if err != nil {
 			return r, err

@@ -24,8 +24,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
-// Promise is a reservation request: to reserve units of a scope, or to close scopes to new leases.
-type Promise struct {
+// ReservationRequest asks to reserve units of a scope, or to close scopes to new leases.
+type ReservationRequest struct {
 	CommandID string
 	Kind      reservation.Kind // "": units
 	On        string           // a scope; of a freeze a pattern of scopes of one tenant
@@ -39,7 +39,7 @@ type Promise struct {
 }
 
 // CreateReservation makes the reservation, freeze or drain, or says what is in the way.
-func (c *Coordinator) CreateReservation(ctx context.Context, p access.Person, r Promise) (lease.Answer, bool, error) {
+func (c *Coordinator) CreateReservation(ctx context.Context, p access.Operator, r ReservationRequest) (lease.Answer, bool, error) {
 	want, on, err := c.checkReservation(p, r)
 	if err != nil {
 		return lease.Answer{}, false, err
@@ -61,7 +61,7 @@ func (c *Coordinator) CreateReservation(ctx context.Context, p access.Person, r 
 
 // describeUnknownDevice returns a warning if s is probably a misspelt device name, or "". It is no reason to
 // reject, because operators drain a device before they list it.
-func (c *Coordinator) describeUnknownDevice(p access.Person, s scope.Scope) string {
+func (c *Coordinator) describeUnknownDevice(p access.Operator, s scope.Scope) string {
 	if s.IsZero() {
 		return ""
 	}
@@ -74,13 +74,13 @@ func (c *Coordinator) describeUnknownDevice(p access.Person, s scope.Scope) stri
 	return inv.DescribeMisspelling(s, policy, mayRead)
 }
 
-func (c *Coordinator) buildReserveAction(p access.Person, on scope.Scope, want reservation.Reservation, lasts time.Duration) decide.Action {
+func (c *Coordinator) buildReserveAction(p access.Operator, on scope.Scope, want reservation.Reservation, lasts time.Duration) decide.Action {
 	want.ID = c.cfg.NewID()
 	return decide.Reserve(on, lease.ReserveRequest{Reservation: want, For: lasts, Actor: p.Principal()})
 }
 
 // checkReservation checks rights and values, and returns the reservation with its scope.
-func (c *Coordinator) checkReservation(p access.Person, r Promise) (want reservation.Reservation, on scope.Scope, err error) {
+func (c *Coordinator) checkReservation(p access.Operator, r ReservationRequest) (want reservation.Reservation, on scope.Scope, err error) {
 	if err := checkAnyReserveRole(p); err != nil {
 		return want, on, err
 	}
@@ -98,7 +98,7 @@ func (c *Coordinator) checkReservation(p access.Person, r Promise) (want reserva
 	return want, on, translatePolicyError(c.core.CheckPatternListed(want.On, mayRead))
 }
 
-func (r Promise) toReservation(p access.Person) (reservation.Reservation, error) {
+func (r ReservationRequest) toReservation(p access.Operator) (reservation.Reservation, error) {
 	out := reservation.Reservation{
 		Kind:      r.Kind,
 		On:        r.On,
@@ -165,7 +165,7 @@ func normalizeReservationTarget(r *reservation.Reservation) (scope.Scope, error)
 }
 
 // checkAnyReserveRole is the first check of every change of a reservation.
-func checkAnyReserveRole(p access.Person) error {
+func checkAnyReserveRole(p access.Operator) error {
 	if p.May(access.Acquire) == nil {
 		return nil
 	}
@@ -173,11 +173,11 @@ func checkAnyReserveRole(p access.Person) error {
 }
 
 // MayReserveAnywhere reports whether there is any reservation that the user may make.
-func MayReserveAnywhere(p access.Person) bool { return checkAnyReserveRole(p) == nil }
+func MayReserveAnywhere(p access.Operator) bool { return checkAnyReserveRole(p) == nil }
 
 // MayReserve reports whether the user may make or change r. The role Acquire is enough for units
 // that are reserved for the user, which an empty owner means too.
-func MayReserve(p access.Person, r reservation.Reservation) bool {
+func MayReserve(p access.Operator, r reservation.Reservation) bool {
 	isOwn := r.Kind == reservation.Units && cmp.Or(r.Owner, p.Principal()) == p.Principal()
 	if isOwn && p.MayOn(access.Acquire, r.On) == nil {
 		return true
@@ -187,7 +187,7 @@ func MayReserve(p access.Person, r reservation.Reservation) bool {
 
 // checkMayReserve is MayReserve with an error. A user who sees nothing of what r is on gets the
 // error hidden.
-func checkMayReserve(p access.Person, r reservation.Reservation, hidden error) error {
+func checkMayReserve(p access.Operator, r reservation.Reservation, hidden error) error {
 	if MayReserve(p, r) {
 		return nil
 	}
@@ -208,7 +208,7 @@ type Extension struct {
 }
 
 // ExtendReservation keeps a reservation for longer, if there is room.
-func (c *Coordinator) ExtendReservation(ctx context.Context, p access.Person, r Extension) (lease.Answer, bool, error) {
+func (c *Coordinator) ExtendReservation(ctx context.Context, p access.Operator, r Extension) (lease.Answer, bool, error) {
 	if (r.By > 0) != r.ExpiresAt.IsZero() || r.By < 0 {
 		return lease.Answer{}, false, &input.Error{Field: "extend", Value: timetext.Short(r.By), Problem: "must be above 0; give either a length or an end"}
 	}
@@ -218,12 +218,12 @@ func (c *Coordinator) ExtendReservation(ctx context.Context, p access.Person, r 
 	}
 	until := r.ExpiresAt.UTC().Truncate(time.Microsecond)
 	return c.runReservationCommand(ctx, p, r.CommandID, coordinator.Digest("prolong", []any{found.ID, until, r.By}),
-		decide.Prolong(on, lease.PromiseRequest{Seen: found, Until: until, For: r.By, Actor: p.Principal()}))
+		decide.Prolong(on, lease.ReservationRequest{Seen: found, Until: until, For: r.By, Actor: p.Principal()}))
 }
 
 // ReleaseReservation cancels a reservation, or lifts a freeze or drain. name is its id. The only
 // freeze or drain on a scope or pattern can also be named by that scope or pattern.
-func (c *Coordinator) ReleaseReservation(ctx context.Context, p access.Person, commandID, name, why string) (lease.Answer, bool, error) {
+func (c *Coordinator) ReleaseReservation(ctx context.Context, p access.Operator, commandID, name, why string) (lease.Answer, bool, error) {
 	found, on, err := c.findReservationToChange(ctx, p, name)
 	if err != nil {
 		return lease.Answer{}, false, err
@@ -235,12 +235,12 @@ func (c *Coordinator) ReleaseReservation(ctx context.Context, p access.Person, c
 		}
 	}
 	return c.runReservationCommand(ctx, p, commandID, coordinator.Digest("unpromise", []any{found.ID, why}),
-		decide.Unreserve(on, lease.PromiseRequest{Seen: found, Actor: p.Principal(), Why: why}))
+		decide.Unreserve(on, lease.ReservationRequest{Seen: found, Actor: p.Principal(), Why: why}))
 }
 
 // findReservationToChange finds a reservation by id or target, and checks that the user may change
 // it.
-func (c *Coordinator) findReservationToChange(ctx context.Context, p access.Person, name string) (reservation.Reservation, scope.Scope, error) {
+func (c *Coordinator) findReservationToChange(ctx context.Context, p access.Operator, name string) (reservation.Reservation, scope.Scope, error) {
 	var none reservation.Reservation
 	if err := checkAnyReserveRole(p); err != nil {
 		return none, scope.Scope{}, err
@@ -248,14 +248,14 @@ func (c *Coordinator) findReservationToChange(ctx context.Context, p access.Pers
 	if err := input.CheckText("reservation", name, 2*scope.MaxName); err != nil {
 		return none, scope.Scope{}, err
 	}
-	filter := store.PromiseFilter{ID: name, Ended: true}
+	filter := store.ReservationFilter{ID: name, Ended: true}
 	if strings.Contains(name, "/") {
-		filter = store.PromiseFilter{On: canonicalPattern(name)}
+		filter = store.ReservationFilter{On: canonicalPattern(name)}
 		if err := c.checkPatternOwnedHere(filter.On); err != nil && p.MayOn(access.ManageReservation, filter.On) == nil {
 			return none, scope.Scope{}, err
 		}
 	}
-	found, err := c.cfg.Store.Promises(ctx, filter)
+	found, err := c.cfg.Store.ListReservations(ctx, filter)
 	if err != nil {
 		return none, scope.Scope{}, err
 	}
@@ -284,10 +284,10 @@ const recentReservations = 20
 
 // explainMissingReservation returns ErrNotFound. For a scope or pattern it says who has ended the last freeze
 // or drain.
-func (c *Coordinator) explainMissingReservation(ctx context.Context, p access.Person, name string) error {
+func (c *Coordinator) explainMissingReservation(ctx context.Context, p access.Operator, name string) error {
 	on := canonicalPattern(name)
 	if strings.Contains(on, "/") && p.MayOn(access.Read, on) == nil {
-		recent, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{On: on, Ended: true, Limit: recentReservations})
+		recent, err := c.cfg.Store.ListReservations(ctx, store.ReservationFilter{On: on, Ended: true, Limit: recentReservations})
 		if err != nil {
 			return err
 		}
@@ -305,11 +305,11 @@ func reservationNotFoundError(name string) error {
 }
 
 // FindReservation returns a reservation, freeze or drain in its present state, also after its end.
-func (c *Coordinator) FindReservation(ctx context.Context, p access.Person, id string) (none reservation.Reservation, _ error) {
+func (c *Coordinator) FindReservation(ctx context.Context, p access.Operator, id string) (none reservation.Reservation, _ error) {
 	if err := cmp.Or(checkReadRole(p), input.CheckName("reservation", id)); err != nil {
 		return none, err
 	}
-	found, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{ID: id, Ended: true})
+	found, err := c.cfg.Store.ListReservations(ctx, store.ReservationFilter{ID: id, Ended: true})
 	if err != nil {
 		return none, err
 	}
@@ -327,7 +327,7 @@ func canonicalPattern(text string) string {
 	return text
 }
 
-func (c *Coordinator) runReservationCommand(ctx context.Context, p access.Person, commandID string, sum coordinator.Digests, action decide.Action) (lease.Answer, bool, error) {
+func (c *Coordinator) runReservationCommand(ctx context.Context, p access.Operator, commandID string, sum coordinator.Digests, action decide.Action) (lease.Answer, bool, error) {
 	id, err := c.core.IdentifyCommand(p.Principal(), commandID, sum)
 	if err != nil {
 		return coordinator.RefuseCommand(err)
@@ -352,8 +352,8 @@ func (c *Coordinator) recheckAfterFreeze(ctx context.Context, freeze reservation
 	c.core.RecheckDeviceWaiters(ctx, tenant)
 }
 
-// PromiseQuery selects reservations. Zero fields select all that are alive.
-type PromiseQuery struct {
+// ReservationQuery selects reservations. Zero fields select all that are alive.
+type ReservationQuery struct {
 	Scope  string // a scope or a pattern, with the freezes that cover it
 	Tenant string
 	Kind   reservation.Kind
@@ -364,30 +364,30 @@ type PromiseQuery struct {
 
 // Reservations returns a page of the reservations on scopes that the user reads, in their present
 // state. Those that are alive come first, and each part starts with the newest.
-func (c *Coordinator) Reservations(ctx context.Context, p access.Person, q PromiseQuery) (none page.Of[reservation.Reservation], _ error) {
+func (c *Coordinator) Reservations(ctx context.Context, p access.Operator, q ReservationQuery) (none page.Of[reservation.Reservation], _ error) {
 	of, _, err := parseScopeSelection(p, q.Scope, q.Tenant)
 	pg, errPage := c.parsePageRequest(page.Named("reservations", q), q.Page)
 	if err := cmp.Or(err, input.CheckFilter("kind", q.Kind, reservation.Kinds()), errPage); err != nil {
 		return none, err
 	}
 	facts, view := c.Facts(), ViewOf(p)
-	f := store.PromiseFilter{Scopes: of, Kind: q.Kind, Ended: q.Ended, AsOf: facts.Earliest(), After: pg.after, Limit: pg.storeLimit()}
+	f := store.ReservationFilter{Scopes: of, Kind: q.Kind, Ended: q.Ended, AsOf: facts.Earliest(), After: pg.after, Limit: pg.storeLimit()}
 	if q.Ended {
 		f.AsOf = pg.asOf
 	}
-	rows, err := c.cfg.Store.Promises(ctx, f)
+	rows, err := c.cfg.Store.ListReservations(ctx, f)
 	if err != nil {
 		return none, err
 	}
-	found, err := buildPage(ctx, pg, rows, f.Cursor, func(ctx context.Context, _ int) (int, error) { return c.cfg.Store.CountPromises(ctx, f) })
+	found, err := buildPage(ctx, pg, rows, f.Cursor, func(ctx context.Context, _ int) (int, error) { return c.cfg.Store.CountReservations(ctx, f) })
 	return page.Map(found, func(r reservation.Reservation) reservation.Reservation { return view.Reservation(facts.InEffect(r)) }), err
 }
 
 func (c *Coordinator) explainReservations(ctx context.Context, view View, x *Explanation) error {
 	facts := c.Facts()
-	alive, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: store.Selection{{x.Scope.String()}}, AsOf: facts.Earliest()})
+	alive, err := c.cfg.Store.ListReservations(ctx, store.ReservationFilter{Scopes: store.Selection{{x.Scope.String()}}, AsOf: facts.Earliest()})
 	for _, r := range alive {
-		x.Promises = append(x.Promises, view.Reservation(facts.InEffect(r)))
+		x.Reservations = append(x.Reservations, view.Reservation(facts.InEffect(r)))
 	}
 	return err
 }
@@ -396,7 +396,7 @@ func (c *Coordinator) explainReservations(ctx context.Context, view View, x *Exp
 // that use or lift them.
 func adviseReservations(x Explanation) []string {
 	var out []string
-	for _, r := range x.Promises {
+	for _, r := range x.Reservations {
 		isPlanned := r.State != reservation.Active
 		switch {
 		case isPlanned && r.Kind == reservation.Units:

@@ -137,7 +137,7 @@ func (c *Coordinator) readDrainsOfFailedResets(ctx context.Context, all []Closur
 	if !slices.ContainsFunc(all, func(f ClosureFacts) bool { return lease.CountFailedResets(f.Unsettled) > 0 }) {
 		return nil, nil
 	}
-	drains, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Kind: reservation.Drain, AsOf: now})
+	drains, err := c.cfg.Store.ListReservations(ctx, store.ReservationFilter{Kind: reservation.Drain, AsOf: now})
 	if err != nil {
 		return nil, fmt.Errorf("read the drains: %w", err)
 	}

@@ -20,7 +20,7 @@ import (
 
 // checkListFilters checks the role Read and the filters of a list, and returns the scope of text.
 // That is zero for an empty text. An empty node selects every node.
-func checkListFilters(p access.Person, text, node string) (scope.Scope, error) {
+func checkListFilters(p access.Operator, text, node string) (scope.Scope, error) {
 	if err := checkReadRole(p); err != nil {
 		return scope.Scope{}, err
 	}
@@ -36,14 +36,14 @@ func checkListFilters(p access.Person, text, node string) (scope.Scope, error) {
 }
 
 // loadReadableScope reads a scope for a user with the role Read on it.
-func (c *Coordinator) loadReadableScope(ctx context.Context, p access.Person, text string) (store.ScopeView, error) {
+func (c *Coordinator) loadReadableScope(ctx context.Context, p access.Operator, text string) (store.ScopeView, error) {
 	return c.loadScopeWithRole(ctx, p, access.Read, text)
 }
 
 // loadScopeWithRole reads a scope for a user with the role on it. One that was never used, and
 // one that the user can neither read nor act on, are both ErrNotFound with the same words.
 // Of another site's scope it has what this site still has, or else it fails with the name of that site.
-func (c *Coordinator) loadScopeWithRole(ctx context.Context, p access.Person, role access.Role, text string) (store.ScopeView, error) {
+func (c *Coordinator) loadScopeWithRole(ctx context.Context, p access.Operator, role access.Role, text string) (store.ScopeView, error) {
 	s, err := input.ParseScope("scope", text)
 	if err != nil {
 		return store.ScopeView{}, err
@@ -90,13 +90,13 @@ func (c *Coordinator) isKnownScope(ctx context.Context, view store.ScopeView, ro
 			return true, err
 		}
 	}
-	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{On: rec.Scope.String(), Ended: true, Limit: 1})
+	reservations, err := c.cfg.Store.ListReservations(ctx, store.ReservationFilter{On: rec.Scope.String(), Ended: true, Limit: 1})
 	return len(reservations) > 0, err
 }
 
 // scopeNotFoundError is the error for a scope that was never used or is hidden. Its words depend on
 // the user's rights alone, so they do not tell the two apart.
-func scopeNotFoundError(p access.Person, s scope.Scope) error {
+func scopeNotFoundError(p access.Operator, s scope.Scope) error {
 	or := "its tenant is not one of yours"
 	if tenant := access.WholeTenant(s.Tenant()); p.MayOnPart(access.Read, tenant) && p.MayOn(access.Read, tenant) != nil {
 		or = "none of your patterns matches it"
@@ -106,7 +106,7 @@ func scopeNotFoundError(p access.Person, s scope.Scope) error {
 
 // checkRoleOrHide checks a role on a scope or pattern. A user who may read there is told which role
 // is missing. Anybody else gets the error hidden (I10).
-func checkRoleOrHide(p access.Person, role access.Role, scopeOrPattern string, hidden error) error {
+func checkRoleOrHide(p access.Operator, role access.Role, scopeOrPattern string, hidden error) error {
 	err := p.MayOn(role, scopeOrPattern)
 	if err != nil && p.MayOn(access.Read, scopeOrPattern) != nil {
 		return hidden
@@ -116,7 +116,7 @@ func checkRoleOrHide(p access.Person, role access.Role, scopeOrPattern string, h
 
 // checkAdminOfTenants fails unless the user has the role Admin on all of each tenant. An empty
 // list stands for all tenants.
-func checkAdminOfTenants(p access.Person, tenants []string) error {
+func checkAdminOfTenants(p access.Operator, tenants []string) error {
 	if len(tenants) == 0 {
 		return p.MayOn(access.Admin, access.AllTenants)
 	}
@@ -130,19 +130,19 @@ func checkAdminOfTenants(p access.Person, tenants []string) error {
 
 // checkAdminOfAnyTenant is the first check of every request about nodes and join tokens. A node
 // can take any scope of its tenants, so the role Admin on a pattern is not enough.
-func checkAdminOfAnyTenant(p access.Person) error {
+func checkAdminOfAnyTenant(p access.Operator) error {
 	if err := p.May(access.Admin); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(p.TenantsWith(access.Admin), func(t string) bool { return checkAdminOfTenants(p, []string{t}) == nil }) {
-		return &access.DeniedError{Person: p.Name, Role: access.Admin, On: "a whole tenant"}
+		return &access.DeniedError{Operator: p.Name, Role: access.Admin, On: "a whole tenant"}
 	}
 	return nil
 }
 
 // checkForceRoleAndReason is the first check of every decision about a scope that needs a reason, which it
 // trims. runOperatorDecision checks the role on the scope itself.
-func checkForceRoleAndReason(p access.Person, reason *string) error {
+func checkForceRoleAndReason(p access.Operator, reason *string) error {
 	if err := p.May(access.ForceRelease); err != nil {
 		return err
 	}
@@ -150,11 +150,11 @@ func checkForceRoleAndReason(p access.Person, reason *string) error {
 	return input.CheckText("reason", *reason, input.MaxReason)
 }
 
-func checkReadRole(p access.Person) error { return p.May(access.Read) }
+func checkReadRole(p access.Operator) error { return p.May(access.Read) }
 
 // nodeAsReader returns a user who reads the tenants of a node. A node sees less, so the caller narrows the result.
-func nodeAsReader(node string, tenants []string) access.Person {
-	return access.Person{Name: node, Roles: []access.Role{access.Read}, Tenants: tenants}
+func nodeAsReader(node string, tenants []string) access.Operator {
+	return access.Operator{Name: node, Roles: []access.Role{access.Read}, Tenants: tenants}
 }
 
 // HiddenScope stands for the name of a scope that the caller does not read.
@@ -169,7 +169,7 @@ var scopeInText = regexp.MustCompile(`[a-z][a-z0-9-]*/([a-z-]+):[\w.@+:/*-]*[\w@
 type View struct{ reads store.Selection }
 
 // ViewOf returns the view of a user.
-func ViewOf(p access.Person) View { return View{Readable(p)} }
+func ViewOf(p access.Operator) View { return View{Readable(p)} }
 
 func (v View) readsAll() bool { return len(v.reads) == 0 }
 
@@ -220,16 +220,16 @@ func (v View) Reservation(r reservation.Reservation) reservation.Reservation {
 	return r
 }
 
-// Place returns a request with only those of its scopes that the user reads, and the number of
+// QueuedRequest returns a request with only those of its scopes that the user reads, and the number of
 // the others. A reason that can be about one of those is replaced as a whole, because it names
 // holders and quotes users.
-func (v View) Place(w waitqueue.Waiter) coordinator.Place {
+func (v View) QueuedRequest(w waitqueue.Waiter) coordinator.QueuedRequest {
 	if v.readsAll() {
-		return coordinator.Place{Waiter: w}
+		return coordinator.QueuedRequest{Waiter: w}
 	}
-	asked := len(w.Asks)
-	w.Asks = slices.DeleteFunc(slices.Clone(w.Asks), func(a waitqueue.Ask) bool { return !v.Reads(a.Scope) })
-	hidden := asked - len(w.Asks)
+	asked := len(w.ScopeRequests)
+	w.ScopeRequests = slices.DeleteFunc(slices.Clone(w.ScopeRequests), func(a waitqueue.ScopeRequest) bool { return !v.Reads(a.Scope) })
+	hidden := asked - len(w.ScopeRequests)
 	w.Parked, w.Detail = v.Text(w.Parked), v.Text(w.Detail)
 	if hidden > 0 && w.Parked != "" && !v.Reads(w.ParkedBy) {
 		w = w.Park(scope.Scope{}, "waits for "+HiddenScope)
@@ -237,7 +237,7 @@ func (v View) Place(w waitqueue.Waiter) coordinator.Place {
 	if hidden > 0 && w.Detail != "" {
 		w.Detail = "the details can concern " + HiddenScope
 	}
-	return coordinator.Place{Waiter: w, Hidden: hidden}
+	return coordinator.QueuedRequest{Waiter: w, Hidden: hidden}
 }
 
 // redactExplanation removes hidden names from the texts of x. Its queue and its reservations have none.
@@ -260,9 +260,9 @@ func (v View) redactExplanation(x *Explanation) {
 }
 
 // ScopesOf returns the names of the scopes of a request, with HiddenScope for each hidden one.
-func ScopesOf(p coordinator.Place) []string {
+func ScopesOf(p coordinator.QueuedRequest) []string {
 	var names []string
-	for _, a := range p.Waiter.Asks {
+	for _, a := range p.Waiter.ScopeRequests {
 		names = append(names, a.Scope.String())
 	}
 	return append(names, slices.Repeat([]string{HiddenScope}, p.Hidden)...)

@@ -45,7 +45,7 @@ func (c *Closure) ToObstacle() *forecast.Obstacle {
 }
 
 // ScopeForecast returns the forecast of a scope that the user reads.
-func (c *Coordinator) ScopeForecast(ctx context.Context, p access.Person, s scope.Scope) (forecast.Scope, error) {
+func (c *Coordinator) ScopeForecast(ctx context.Context, p access.Operator, s scope.Scope) (forecast.Scope, error) {
 	view, err := c.loadReadableScope(ctx, p, s.String())
 	if err != nil {
 		return forecast.Scope{}, err
@@ -59,7 +59,7 @@ func (c *Coordinator) ScopeForecast(ctx context.Context, p access.Person, s scop
 
 // FindTimeUntilOpen is Closure.ReopensIn, extended by the freezes and drains that outlast the block. One without an
 // end does not extend it.
-func (c *Coordinator) FindTimeUntilOpen(ctx context.Context, p access.Person, closure Closure) (time.Duration, error) {
+func (c *Coordinator) FindTimeUntilOpen(ctx context.Context, p access.Operator, closure Closure) (time.Duration, error) {
 	if closure.ReopensIn == 0 {
 		return 0, nil
 	}
@@ -101,7 +101,7 @@ func (j *JobForecast) Describe() []string {
 		return nil
 	}
 	out := forecast.Strings(j.Job.Describe())
-	if len(j.Waiter.Asks) > 1 && !j.IsRoutine() {
+	if len(j.Waiter.ScopeRequests) > 1 && !j.IsRoutine() {
 		out[0] = j.Scope.String() + ": " + out[0]
 	}
 	return out
@@ -143,7 +143,7 @@ func (c *Coordinator) readObstacles(ctx context.Context, view store.ScopeView) (
 		if err != nil {
 			return forecast.Input{}, err
 		}
-		if closure, err = JudgeEvidence(ctx, c, ViewOf(access.Person{}), left); err != nil {
+		if closure, err = JudgeEvidence(ctx, c, ViewOf(access.Operator{}), left); err != nil {
 			return forecast.Input{}, err
 		}
 	}
@@ -151,8 +151,8 @@ func (c *Coordinator) readObstacles(ctx context.Context, view store.ScopeView) (
 	if err != nil {
 		return in, err
 	}
-	filter := store.PromiseFilter{Scopes: store.Selection{{view.Record.Scope.String()}}, AsOf: in.Rules.Earliest()}
-	in.Reservations, err = c.cfg.Store.Promises(ctx, filter)
+	filter := store.ReservationFilter{Scopes: store.Selection{{view.Record.Scope.String()}}, AsOf: in.Rules.Earliest()}
+	in.Reservations, err = c.cfg.Store.ListReservations(ctx, filter)
 	return in, err
 }
 
@@ -210,7 +210,7 @@ func (c *Coordinator) explainForecast(ctx context.Context, view store.ScopeView,
 	if err != nil {
 		return err
 	}
-	in.Reservations = x.Promises
+	in.Reservations = x.Reservations
 	x.Forecast, err = c.forecastWithQueue(ctx, in)
 	return err
 }
@@ -218,7 +218,7 @@ func (c *Coordinator) explainForecast(ctx context.Context, view store.ScopeView,
 // addForecast follows all other reads of a Situation.
 func (c *Coordinator) addForecast(ctx context.Context, view store.ScopeView, s *Situation) error {
 	in, err := c.newForecastInput(ctx, view, s.Closure)
-	in.Reservations = s.Promises
+	in.Reservations = s.Reservations
 	in.Queue = s.Queue[:min(len(s.Queue), MaxForecastJobs)]
 	in.Usual = s.Usual.Median
 	s.Forecast = forecast.Of(in)

@@ -40,7 +40,7 @@ type ListedScope struct {
 
 // Scopes returns a page of the scopes that were ever granted and that the user reads, by name. pattern may
 // be empty or a scope.
-func (c *Coordinator) Scopes(ctx context.Context, p access.Person, pattern string, r page.Request) (none page.Of[ListedScope], _ error) {
+func (c *Coordinator) Scopes(ctx context.Context, p access.Operator, pattern string, r page.Request) (none page.Of[ListedScope], _ error) {
 	of, err := selectReadableScopes(p, pattern)
 	if err != nil {
 		return none, err
@@ -62,7 +62,7 @@ type ScopeExport struct {
 }
 
 // NewScopeExport reads the names of the scopes that Coordinator.Scopes lists for a pattern.
-func NewScopeExport(ctx context.Context, c *Coordinator, p access.Person, pattern string) (*ScopeExport, error) {
+func NewScopeExport(ctx context.Context, c *Coordinator, p access.Operator, pattern string) (*ScopeExport, error) {
 	of, err := selectReadableScopes(p, pattern)
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (e *ScopeExport) Next(ctx context.Context) ([]ListedScope, error) {
 
 // selectReadableScopes returns the scopes that the user reads, of a scope or a pattern. A pattern that begins
 // with * needs no tenant.
-func selectReadableScopes(p access.Person, pattern string) (store.Selection, error) {
+func selectReadableScopes(p access.Operator, pattern string) (store.Selection, error) {
 	if strings.HasPrefix(pattern, "*") {
 		err := cmp.Or(checkReadRole(p), input.CheckOptionalText("scope", pattern, 2*scope.MaxName))
 		return Readable(p).And(pattern), err
@@ -220,7 +220,7 @@ type Found struct {
 }
 
 // FindScopes searches the scopes that a user reads.
-func (c *Coordinator) FindScopes(ctx context.Context, p access.Person, q ScopeQuery) (found Found, err error) {
+func (c *Coordinator) FindScopes(ctx context.Context, p access.Operator, q ScopeQuery) (found Found, err error) {
 	of, err := q.toSelection(p)
 	if err != nil {
 		return found, err
@@ -231,7 +231,7 @@ func (c *Coordinator) FindScopes(ctx context.Context, p access.Person, q ScopeQu
 }
 
 // FindScopesBriefly is FindScopes with one scan of the table. Its total stops one above page.MaxBriefTotal.
-func FindScopesBriefly(ctx context.Context, c *Coordinator, p access.Person, q ScopeQuery) (found Found, err error) {
+func FindScopesBriefly(ctx context.Context, c *Coordinator, p access.Operator, q ScopeQuery) (found Found, err error) {
 	of, err := q.toSelection(p)
 	if err != nil {
 		return found, err
@@ -250,7 +250,7 @@ func FindScopesBriefly(ctx context.Context, c *Coordinator, p access.Person, q S
 	return Found{Records: records, Total: total}, err
 }
 
-func (q ScopeQuery) toSelection(p access.Person) (store.Selection, error) {
+func (q ScopeQuery) toSelection(p access.Operator) (store.Selection, error) {
 	err := cmp.Or(checkReadRole(p), input.CheckOptionalText("q", q.Pattern+q.Text, 2*scope.MaxName))
 	return Readable(p).And(cmp.Or(q.Pattern, "*")), err
 }

@@ -44,7 +44,7 @@ type PastScope struct {
 
 // ScopeAt reads a scope as it was at a time within the retention. Its cost does not grow with the past of
 // the scope, apart from a binary search.
-func (c *Coordinator) ScopeAt(ctx context.Context, p access.Person, text string, at time.Time) (PastScope, error) {
+func (c *Coordinator) ScopeAt(ctx context.Context, p access.Operator, text string, at time.Time) (PastScope, error) {
 	view, err := c.loadReadableScope(ctx, p, text)
 	if err != nil {
 		return PastScope{}, err
@@ -145,7 +145,7 @@ func (c *Coordinator) addQueueAt(ctx context.Context, v View, out *PastScope) er
 	for _, w := range slices.Concat(ended, waiting) {
 		listed := slices.ContainsFunc(out.Queue, func(o waitqueue.Waiter) bool { return o.ID == w.ID }) // it has ended between the reads
 		if !listed && coordinator.WasQueuedAt(w, out.At) && !w.EndedAt.Equal(out.At) {                  // at its grant it is a holder
-			out.Queue = append(out.Queue, v.Place(w).Waiter)
+			out.Queue = append(out.Queue, v.QueuedRequest(w).Waiter)
 		}
 	}
 	slices.SortFunc(out.Queue, compareQueueOrder)
@@ -168,17 +168,17 @@ func (c *Coordinator) listEndedRequestsBefore(ctx context.Context, s scope.Scope
 	return found, err
 }
 
-// Preview is a request for which a user wants to see the decision.
-type Preview struct {
+// PolicyQuery is a request for which a user wants to see the decision.
+type PolicyQuery struct {
 	Scopes    []string
 	Operation lease.Operation
 	Mode      lease.Mode
 	Priority  int
 }
 
-// Preview decides what the request would get, and why, and asks for nothing. The
+// PreviewPolicy decides what the request would get, and why, and asks for nothing. The
 // scopes need not have been used.
-func (c *Coordinator) Preview(_ context.Context, p access.Person, r Preview) (policy.Resolution, error) {
+func (c *Coordinator) PreviewPolicy(_ context.Context, p access.Operator, r PolicyQuery) (policy.Resolution, error) {
 	if err := checkReadRole(p); err != nil {
 		return policy.Resolution{}, err
 	}
@@ -197,14 +197,14 @@ func (c *Coordinator) Preview(_ context.Context, p access.Person, r Preview) (po
 		if err := c.core.CheckOwnedHere(s); err != nil {
 			return policy.Resolution{}, err
 		}
-		wanted.Asks = append(wanted.Asks, policy.Ask{Scope: s})
+		wanted.ScopeRequests = append(wanted.ScopeRequests, policy.ScopeRequest{Scope: s})
 	}
 	found, err := policy.Resolve(c.cfg.Policies.Find, wanted)
 	for i, d := range found.Scopes {
 		found.Scopes[i].SetValues = c.cfg.Policies.Find(d.Scope).ListSetValues()
 	}
 	mayRead := func(entry string) bool { return p.MayOn(access.Read, entry) == nil }
-	for _, a := range wanted.Asks {
+	for _, a := range wanted.ScopeRequests {
 		err = cmp.Or(err, c.core.CheckScopeListed(a.Scope, mayRead))
 		err = cmp.Or(err, c.core.Inventory().CheckName(a.Scope, c.cfg.Policies.Find(a.Scope).Policy, p.Reads))
 	}

@@ -120,7 +120,7 @@ func (f ClosureFacts) findCause(last lease.Lease) Cause {
 	case f.Policy.ResetsBlockedScope():
 		return CauseReset
 	case f.Record.Forgotten:
-		return CauseHistoryCut
+		return CauseDataLoss
 	case last.Unsettled && last.Node == "": // it was blocked at another site, so no node can report
 		return CauseOther
 	case slices.ContainsFunc(f.Unsettled, func(l lease.Lease) bool { return !l.Accounted }):

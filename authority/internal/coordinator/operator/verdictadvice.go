@@ -80,7 +80,7 @@ func (c Closure) describeAwaitedReports() string {
 		return "A report of node " + node + " may reopen it in a moment. Run this command again after that"
 	}
 	text := fmt.Sprintf("The nodes report their unfinished requests in %s", coordinator.RoundForDisplay(c.Verdict.pause))
-	isAfterDataLoss := c.Cause == CauseHistoryCut
+	isAfterDataLoss := c.Cause == CauseDataLoss
 	switch {
 	case isAfterDataLoss && !c.HasInterruptedJob():
 		text += ", and a scope without any then reopens by itself"

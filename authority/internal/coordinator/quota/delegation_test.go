@@ -14,7 +14,7 @@ func TestDelegationsTakeHalfOfAQuotaAndNoneOfARate(t *testing.T) {
 	require.False(t, b.AllowsDelegation("a", "session", "globex"))
 	for _, id := range []string{"1", "2", "3"} {
 		require.True(t, b.AllowsDelegation("a", "session", "acme"))
-		b.CountLeases(lease.Lease{ID: id, Session: "session", Scope: request("a", "acme").Waiter.Asks[0].Scope})
+		b.CountLeases(lease.Lease{ID: id, Session: "session", Scope: request("a", "acme").Waiter.ScopeRequests[0].Scope})
 	}
 	require.False(t, b.AllowsDelegation("a", "session", "acme"))
 	require.Equal(t, 1, b.room())

@@ -66,7 +66,7 @@ type ledger struct {
 	changed map[entryID]*entry
 }
 
-func newLedger(uses []store.Use) *ledger {
+func newLedger(uses []store.QuotaItem) *ledger {
 	l := &ledger{entries: make(map[entryID]entry, len(uses)), totals: totals{}, changed: map[entryID]*entry{}}
 	for _, u := range uses {
 		id := entryID{id: u.ID, waits: u.Waits}

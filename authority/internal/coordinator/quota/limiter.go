@@ -116,7 +116,7 @@ func (l *Limiter) Committed(ended []lease.Lease, served []waitqueue.Waiter) {
 }
 
 func (l *Limiter) recordLeases(w waitqueue.Waiter) {
-	for _, a := range w.LeaseAsks() {
+	for _, a := range w.LeaseRequests() {
 		l.ledger.put(entryID{id: a.Lease}, entry{session: w.Session, tenants: []string{a.Scope.Tenant()}})
 	}
 }

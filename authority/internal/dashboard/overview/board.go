@@ -117,7 +117,7 @@ type Held struct {
 	Node  *Node // nil: a user holds it, or its session has ended
 }
 
-func newBoard(r *records, p access.Person) *Board {
+func newBoard(r *records, p access.Operator) *Board {
 	b := &Board{Now: r.now, records: r, scopes: make(map[scope.Scope]*Scope, len(r.leases))}
 	reads := operator.ViewOf(p).Reads
 	b.addNodes(r.nodes, p)
@@ -229,7 +229,7 @@ func StateOf(l lease.Lease, n *Node, usual coordinator.Usual, now time.Time) Sta
 func (b *Board) addWaiters(all []waitqueue.Waiter, reads func(scope.Scope) bool) {
 	for i := range all {
 		w, seen := &all[i], false
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			if !reads(a.Scope) {
 				continue
 			}
@@ -291,7 +291,7 @@ func ClosedState(c operator.Closure) State {
 	return Blocked
 }
 
-func (b *Board) addReservations(all []reservation.Reservation, p access.Person) {
+func (b *Board) addReservations(all []reservation.Reservation, p access.Operator) {
 	readable, view := operator.Readable(p), operator.ViewOf(p)
 	for _, r := range all {
 		if r.State.Alive() && readable.Selects(r.On) {
@@ -348,7 +348,7 @@ func ReservationState(r reservation.Reservation) State {
 }
 
 // addUnknownOutcomes leaves out calls that are in flight, and killed commands, which are no calls.
-func (b *Board) addUnknownOutcomes(r *records, p access.Person) {
+func (b *Board) addUnknownOutcomes(r *records, p access.Operator) {
 	for _, e := range r.calls {
 		runs := slices.ContainsFunc(b.Scope(e.Effect.Scope).Held, func(h *Held) bool { return h.Lease.ID == e.Effect.Lease })
 		if p.Reads(e.Effect.Scope) && !e.Effect.IsKilledCommand() && (e.Effect.State == effect.Unknown || !runs) {

@@ -108,7 +108,7 @@ func (b *Board) Events() []Case {
 	var out []Case
 	for i, s := range closed {
 		cause, since := causes[s], s.Closure.Since
-		isTimed := cause == operator.CauseHistoryCut || cause == operator.CauseSilentNode
+		isTimed := cause == operator.CauseDataLoss || cause == operator.CauseSilentNode
 		isLater := i > 0 && isTimed && since.Sub(closed[i-1].Closure.Since) > maxEventGap
 		if i == 0 || cause != causes[closed[i-1]] || isLater {
 			out = append(out, Case{Kind: ClosedScopes, State: s.State, Cause: cause, Since: since})

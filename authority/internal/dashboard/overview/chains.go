@@ -12,11 +12,11 @@ type Chain struct {
 // Chains returns the first requests that need several scopes and cannot have one of them.
 func (b *Board) Chains(limit int) (out []Chain) {
 	for _, w := range b.Waiters {
-		if len(w.Asks) < 2 || len(out) == limit {
+		if len(w.ScopeRequests) < 2 || len(out) == limit {
 			continue
 		}
 		c := Chain{Waiter: w}
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			switch s := b.scopes[a.Scope]; {
 			case s == nil: // the user does not read it
 			case s.State != Kept:

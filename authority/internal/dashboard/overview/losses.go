@@ -48,7 +48,7 @@ type lossCache struct {
 
 // Losses returns the worst scopes that the user reads. It uses a cache, and starts a read
 // when that is old.
-func (w *Watcher) Losses(ctx context.Context, p access.Person) Losses {
+func (w *Watcher) Losses(ctx context.Context, p access.Operator) Losses {
 	all, reading := w.getOrRefreshLosses()
 	if all.Since.IsZero() {
 		waitWithTimeout(ctx, w.clock, reading, firstLossReadTimeout)
@@ -109,7 +109,7 @@ func sumWaitTimeByScope(past []waitqueue.Waiter, now time.Time) Losses {
 	}
 	waits := map[scope.Scope][]time.Duration{}
 	for _, w := range past {
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			if w.EndedAt.After(out.Since) {
 				waits[a.Scope] = append(waits[a.Scope], max(w.EndedAt.Sub(w.EnqueuedAt), 0))
 			}

@@ -22,7 +22,7 @@ type Node struct {
 	Left    []*Scope // closed scopes that it held last
 }
 
-func (b *Board) addNodes(all []operator.NodeRow, p access.Person) {
+func (b *Board) addNodes(all []operator.NodeRow, p access.Operator) {
 	b.bySession, b.byName = make(map[string]*Node, len(all)), make(map[string][]*Node, len(all))
 	view := operator.ViewOf(p)
 	for i := range all {
@@ -33,8 +33,8 @@ func (b *Board) addNodes(all []operator.NodeRow, p access.Person) {
 			continue
 		}
 		n.State = State(n.Health.Condition)
-		if row.Standing.State == store.NodeRevoked || row.Standing.State == store.NodeRemoved {
-			n.State = State(row.Standing.State)
+		if row.Stored.State == store.NodeRevoked || row.Stored.State == store.NodeRemoved {
+			n.State = State(row.Stored.State)
 		}
 		if row.Session.ID != "" {
 			b.bySession[row.Session.ID] = n

@@ -49,8 +49,8 @@ type records struct {
 	newForecastInput func(lease.Record, *operator.Closure) forecast.Input
 }
 
-func readerOfAllTenants() access.Person {
-	return access.Person{Roles: []access.Role{access.Read}, Tenants: []string{access.AllTenants}}
+func readerOfAllTenants() access.Operator {
+	return access.Operator{Roles: []access.Role{access.Read}, Tenants: []string{access.AllTenants}}
 }
 
 func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
@@ -62,7 +62,7 @@ func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
 		return nil, fmt.Errorf("read the overview: %w", errs[0])
 	}
 	r.waiters, errs[1] = s.Waiters(ctx, store.WaiterFilter{})
-	r.reservations, errs[2] = s.Promises(ctx, store.PromiseFilter{})
+	r.reservations, errs[2] = s.ListReservations(ctx, store.ReservationFilter{})
 	r.calls, errs[3] = s.OpenEffects(ctx)
 	keys, err := w.coordinator.Keys(ctx, readerOfAllTenants(), operator.KeyQuery{State: idempotency.Unknown, Page: page.Request{Limit: coordinator.MaxRows}})
 	r.keys, errs[4] = keys.Rows, err
@@ -140,7 +140,7 @@ func (w *Watcher) readClosedScopes(ctx context.Context, r *records) (err error) 
 func (w *Watcher) readUsualDurations(ctx context.Context, r *records) (err error) {
 	waitedFor := map[scope.Scope]bool{}
 	for _, waiter := range r.waiters {
-		for _, a := range waiter.Asks {
+		for _, a := range waiter.ScopeRequests {
 			waitedFor[a.Scope] = true
 		}
 	}

@@ -85,7 +85,7 @@ func (o *OIDC) Begin(w http.ResponseWriter, r *http.Request, next string) (strin
 }
 
 // Finish takes the provider's response, and begins a session for a user who has a role.
-func (o *OIDC) Finish(w http.ResponseWriter, r *http.Request) (p access.Person, next string, err error) {
+func (o *OIDC) Finish(w http.ResponseWriter, r *http.Request) (p access.Operator, next string, err error) {
 	var a attempt
 	q := r.URL.Query()
 	if !o.sessions.cookies.readCookie(r, attemptCookie, &a) || a.State != q.Get("state") || !o.sessions.clock.Now().Before(a.Expires) {
@@ -104,20 +104,20 @@ func (o *OIDC) Finish(w http.ResponseWriter, r *http.Request) (p access.Person, 
 }
 
 // startSession keeps only the groups that have a role, because a cookie holds 4 kB.
-func (o *OIDC) startSession(w http.ResponseWriter, user account) (access.Person, error) {
+func (o *OIDC) startSession(w http.ResponseWriter, user account) (access.Operator, error) {
 	name, err := user.chooseName()
 	if err != nil {
-		return access.Person{}, err
+		return access.Operator{}, err
 	}
 	claimed := user.claimedGroups()
 	groups := slices.DeleteFunc(o.sessions.users.GroupNames(), func(group string) bool { return !slices.Contains(claimed, group) })
 	t := ticket{Name: name, Groups: groups, Provider: o.sessions.provider}
 	p, ok := o.sessions.lookUpUser(t)
 	if !ok {
-		return access.Person{}, user.explainNoRole(name)
+		return access.Operator{}, user.explainNoRole(name)
 	}
 	if err := o.sessions.startSession(w, t, false); err != nil {
-		return access.Person{}, fmt.Errorf("the user %.300s is in %d groups with a role: %w; give the roles to fewer groups in people.groups", name, len(groups), err)
+		return access.Operator{}, fmt.Errorf("the user %.300s is in %d groups with a role: %w; give the roles to fewer groups in people.groups", name, len(groups), err)
 	}
 	if name != user.claimedName() {
 		o.log.Warn("a user is named by the claim sub", zap.String("actor", p.Principal()), zap.String("reason", user.describeUnusedAddress()))

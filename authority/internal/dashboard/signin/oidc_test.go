@@ -44,9 +44,9 @@ func (all cases) run(t *testing.T) {
 				return
 			}
 			require.NoError(t, o.err)
-			require.Equal(t, c.name, s.Person.Name)
-			require.Equal(t, c.name == address, s.Person.MayOn(access.Read, "globex/*") == nil, "role of the address")
-			require.Equal(t, !c.withoutGroup, s.Person.MayOn(access.Read, "acme/*") == nil, "role of the group")
+			require.Equal(t, c.name, s.User.Name)
+			require.Equal(t, c.name == address, s.User.MayOn(access.Read, "globex/*") == nil, "role of the address")
+			require.Equal(t, !c.withoutGroup, s.User.MayOn(access.Read, "acme/*") == nil, "role of the group")
 			require.Equal(t, c.warns == "", o.log.Len() == 0)
 			require.Contains(t, fmt.Sprint(o.log.All()), c.warns)
 		})
@@ -165,7 +165,7 @@ func TestManyGroupsFitIntoTheCookie(t *testing.T) {
 	require.NoError(t, b.users.Replace(access.Directory{Groups: groups[1:]}))
 	s, _ := b.Of(next(o.response, "/"))
 	for i := range groups {
-		require.Equal(t, 0 < i && i < 250, s.Person.MayOn(access.Read, fmt.Sprintf("team-%d/*", i)) == nil, i)
+		require.Equal(t, 0 < i && i < 250, s.User.MayOn(access.Read, fmt.Sprintf("team-%d/*", i)) == nil, i)
 	}
 }
 

@@ -24,8 +24,8 @@ var ErrUnknownToken = errors.New("this token is not known here")
 
 // Directory finds the rights of a user. *access.Users implements it.
 type Directory interface {
-	ByHash(hash [32]byte) (access.Person, bool)
-	ByIdentity(name string, groups []string) (access.Person, bool)
+	ByHash(hash [32]byte) (access.Operator, bool)
+	ByIdentity(name string, groups []string) (access.Operator, bool)
 	GroupNames() []string
 }
 
@@ -47,7 +47,7 @@ func New(users Directory, stored store.SignOuts, secret []byte, c clock.Clock) (
 
 // Session is a user who has signed in.
 type Session struct {
-	Person access.Person
+	User access.Operator
 	// Secret goes into every form. Another site cannot know it.
 	Secret string
 }
@@ -75,22 +75,22 @@ func (s *Sessions) readSession(r *http.Request, maxAge time.Duration) (Session, 
 	if !ok || !s.signOuts.isOpen(r.Context(), t, maxAge) {
 		return Session{}, false
 	}
-	return Session{Person: p, Secret: t.Secret}, true
+	return Session{User: p, Secret: t.Secret}, true
 }
 
-func (s *Sessions) lookUpUser(t ticket) (access.Person, bool) {
+func (s *Sessions) lookUpUser(t ticket) (access.Operator, bool) {
 	if len(t.Token) == len([32]byte{}) {
 		return s.users.ByHash([32]byte(t.Token))
 	}
 	// A ticket without a provider, or one from other settings, may have a name that is not the user's own.
 	if t.Provider == "" || t.Provider != s.provider {
-		return access.Person{}, false
+		return access.Operator{}, false
 	}
 	return s.users.ByIdentity(t.Name, t.resolveGroups(s.users))
 }
 
 // BeginWithToken begins a session. With keep it outlives the browser's window.
-func (s *Sessions) BeginWithToken(w http.ResponseWriter, token string, keep bool) (access.Person, error) {
+func (s *Sessions) BeginWithToken(w http.ResponseWriter, token string, keep bool) (access.Operator, error) {
 	hash := access.Hash(strings.TrimSpace(strings.TrimPrefix(token, "\uFEFF")))
 	p, ok := s.users.ByHash(hash)
 	if !ok {

@@ -56,7 +56,7 @@ func (b bench) signedIn(t *testing.T) *httptest.ResponseRecorder {
 	require.NoError(t, err)
 	s, ok := b.Of(next(w, "/"))
 	require.True(t, ok)
-	require.Equal(t, "oncall-1", s.Person.Name)
+	require.Equal(t, "oncall-1", s.User.Name)
 	return w
 }
 

@@ -26,12 +26,12 @@ func BenchmarkRun(b *testing.B) {
 		acquires[i].Action = decide.Submit(decide.Submission{
 			Nonce: "nonce-a",
 			Waiter: waitqueue.Waiter{
-				ID:      ulid.Make().String(),
-				Session: "a",
-				Node:    "a",
-				Holder:  lease.Holder{Kind: lease.HolderController, ID: "a"},
-				Purpose: lease.Work,
-				Asks:    []waitqueue.Ask{{Scope: sc, Units: 1, Lease: ulid.Make().String()}},
+				ID:            ulid.Make().String(),
+				Session:       "a",
+				Node:          "a",
+				Holder:        lease.Holder{Kind: lease.HolderController, ID: "a"},
+				Purpose:       lease.Work,
+				ScopeRequests: []waitqueue.ScopeRequest{{Scope: sc, Units: 1, Lease: ulid.Make().String()}},
 			},
 		})
 		releases[i].Command = store.Command{ID: ulid.Make().String()}

@@ -35,7 +35,7 @@ func SubmitCheck(r Submission, check Check) Action {
 	a.evidence = true
 	a.operation = check.Job.Lineage
 	a.others = slices.DeleteFunc(check.Job.Scopes(), func(sc scope.Scope) bool { return sc == a.Scope })
-	a.allReservations = slices.ContainsFunc(check.Job.Asks, func(ask waitqueue.Ask) bool { return ask.Reservation != "" })
+	a.allReservations = slices.ContainsFunc(check.Job.ScopeRequests, func(ask waitqueue.ScopeRequest) bool { return ask.Reservation != "" })
 	a.queueRule = func(s *txState, f lease.Facts) lease.Answer { return s.submitCheck(f, r, check) }
 	return a
 }
@@ -47,12 +47,12 @@ func (s *txState) submitCheck(f lease.Facts, r Submission, check Check) lease.An
 	}
 	check.Job = s.promoteIfFinishing(f, check.Job)
 	var scopes []jobScope
-	for _, a := range check.Job.Asks {
+	for _, a := range check.Job.ScopeRequests {
 		policy := s.policyOf(a.Scope)
 		records := s.settleScope(f, a.Scope, v.ID)
 		scopes = append(scopes, jobScope{ask: a, policy: policy, records: records})
 	}
-	checkedIndex := slices.Index(check.Job.Scopes(), r.Waiter.Asks[0].Scope)
+	checkedIndex := slices.Index(check.Job.Scopes(), r.Waiter.ScopeRequests[0].Scope)
 	checked := scopes[checkedIndex]
 	if refused := check.findObstacle(f, checked, scopes); refused != nil {
 		return *refused
@@ -66,7 +66,7 @@ func (s *txState) submitCheck(f lease.Facts, r Submission, check Check) lease.An
 
 // jobScope is one scope of a job, with its settled records.
 type jobScope struct {
-	ask     waitqueue.Ask
+	ask     waitqueue.ScopeRequest
 	policy  lease.Policy
 	records lease.Case
 }

@@ -29,15 +29,15 @@ func newCheckScene(t *testing.T) *checkScene {
 	allowed.OnUncleanEnd, allowed.AllowCheck = lease.ReconcileAfter, true
 	s.policies = map[scope.Scope]lease.Policy{s.prod: allowed, s.db: allowed}
 	s.check.Job = waitqueue.Waiter{
-		Session: "a",
-		Node:    "node-a",
-		Purpose: lease.Work,
-		Lineage: "build/deploy",
-		Ordinal: 41,
-		Asks:    askOneUnitEach(s.prod, s.db),
+		Session:       "a",
+		Node:          "node-a",
+		Purpose:       lease.Work,
+		Lineage:       "build/deploy",
+		Ordinal:       41,
+		ScopeRequests: askOneUnitEach(s.prod, s.db),
 	}
 	s.check.Reports = map[scope.Scope]decide.Reports{}
-	s.loaded.Promises = map[scope.ID][]reservation.Reservation{}
+	s.loaded.Reservations = map[scope.ID][]reservation.Reservation{}
 	s.loaded.Unsettled = map[scope.ID][]lease.Lease{}
 	s.loaded.Scopes[s.db.ID()] = lease.Record{Scope: s.db, State: lease.Open, Epoch: 5}
 	s.blockScope(s.prod)
@@ -63,7 +63,7 @@ func (s *checkScene) changePolicy(sc scope.Scope, change func(*lease.Policy)) {
 }
 
 func (s *checkScene) addReservation(sc scope.Scope, kind reservation.Kind) {
-	s.loaded.Promises[sc.ID()] = append(s.loaded.Promises[sc.ID()], reservation.Reservation{
+	s.loaded.Reservations[sc.ID()] = append(s.loaded.Reservations[sc.ID()], reservation.Reservation{
 		ID:        "R",
 		Kind:      kind,
 		On:        sc.String(),
@@ -93,7 +93,7 @@ func (s *checkScene) submitCheck(t *testing.T) (store.Changes, decide.Outcome) {
 	t.Helper()
 	d := decider
 	d.Policies = func(sc scope.Scope) lease.Policy { return s.policies[sc] }
-	w := waitqueue.Waiter{ID: "R1", Session: "a", Node: "node-a", Purpose: lease.Reconcile, Asks: []waitqueue.Ask{{Scope: s.prod, Units: 1, Lease: "check"}}}
+	w := waitqueue.Waiter{ID: "R1", Session: "a", Node: "node-a", Purpose: lease.Reconcile, ScopeRequests: []waitqueue.ScopeRequest{{Scope: s.prod, Units: 1, Lease: "check"}}}
 	action := decide.SubmitCheck(decide.Submission{Waiter: w, Nonce: "nonce-a", Wait: time.Hour}, s.check)
 	changes, out, err := d.Run(facts, []decide.Command{{Action: action}}, s.loaded)
 	require.NoError(t, err)
@@ -110,7 +110,7 @@ func TestSubmitCheck_GrantsIfBlocksAreTheOnlyObstacle(t *testing.T) {
 		"a lease that it shares": func(s *checkScene) { s.holdDB("a", "build"); s.addReservation(s.db, reservation.Freeze) },
 		"its own reservation": func(s *checkScene) {
 			s.addReservation(s.prod, reservation.Units)
-			s.check.Job.Asks[0].Reservation = "R"
+			s.check.Job.ScopeRequests[0].Reservation = "R"
 		},
 		"a rollback to an older one": func(s *checkScene) {
 			s.changeRecord(s.prod, func(r *lease.Record) { r.Ordinal = 42 })
@@ -126,7 +126,7 @@ func TestSubmitCheck_GrantsIfBlocksAreTheOnlyObstacle(t *testing.T) {
 			require.Equal(t, lease.Acquired, a.Code, a.Detail)
 			require.Equal(t, lease.Reconcile, a.Lease.Purpose)
 			require.Len(t, changes.Leases, 1)
-			require.Empty(t, changes.Promises, "the job still needs its reservation")
+			require.Empty(t, changes.Reservations, "the job still needs its reservation")
 		})
 	}
 }
@@ -146,7 +146,7 @@ func TestSubmitCheck_RefusesForAnyOtherObstacle(t *testing.T) {
 		"reservation":       {func(s *checkScene) { s.addReservation(s.prod, reservation.Units) }, lease.ScopeReserved},
 		"ordinal":           {func(s *checkScene) { s.changeRecord(s.prod, func(r *lease.Record) { r.Ordinal = 42 }) }, lease.Outdated},
 		"keep":              {func(s *checkScene) { s.check.Job.IfKept = true }, lease.NotKept},
-		"expected version":  {func(s *checkScene) { s.check.Job.Asks[0].Expected = new(epoch.Epoch(5)) }, lease.VersionConflict},
+		"expected version":  {func(s *checkScene) { s.check.Job.ScopeRequests[0].Expected = new(epoch.Epoch(5)) }, lease.VersionConflict},
 		"silent node":       {func(s *checkScene) { s.check.Reports[s.prod] = decide.Reports{Silent: []string{"node-c"}} }, lease.ScopeBlocked},
 		"a later data loss": {func(s *checkScene) { s.changeRecord(s.prod, func(r *lease.Record) { r.ForgottenAt = now }) }, lease.ScopeBlocked},
 		"a later end":       {func(s *checkScene) { s.loaded.Unsettled[s.prod.ID()][0].Accounted = false }, lease.ScopeBlocked},
@@ -175,8 +175,8 @@ func TestSubmitCheck_SaysThatAScopeIsOpenAlthoughOthersWaitForIt(t *testing.T) {
 	sc := w.addScope("busy", 1)
 	w.submitWaiting("b", nil, sc)
 	w.submitWaiting("b", nil, sc)
-	check := waitqueue.Waiter{ID: "R9", Session: "a", Purpose: lease.Reconcile, Asks: askOneUnitEach(sc)}
-	job := waitqueue.Waiter{Session: "a", Purpose: lease.Work, Asks: askOneUnitEach(sc)}
+	check := waitqueue.Waiter{ID: "R9", Session: "a", Purpose: lease.Reconcile, ScopeRequests: askOneUnitEach(sc)}
+	job := waitqueue.Waiter{Session: "a", Purpose: lease.Work, ScopeRequests: askOneUnitEach(sc)}
 	a := w.runActions(decide.SubmitCheck(decide.Submission{Waiter: check, Nonce: "nonce-a"}, decide.Check{Job: job, Waits: true}))[0]
 	require.Equal(t, lease.NotBlocked, a.Reason, a.Detail)
 }
@@ -185,7 +185,7 @@ func TestSubmitCheck_AuditsTheOverrideOfAFreeze(t *testing.T) {
 	t.Parallel()
 	s := newCheckScene(t)
 	s.addReservation(s.prod, reservation.Freeze)
-	s.check.Job.Asks[0].Override = "hotfix"
+	s.check.Job.ScopeRequests[0].Override = "hotfix"
 	changes, out := s.submitCheck(t)
 	require.Equal(t, lease.Acquired, out.Results[0].Answer.Code)
 	require.Len(t, changes.Audit, 1)

@@ -72,12 +72,12 @@ func acquireCommand(id string, s scope.Scope, session string) decide.Command {
 	return newCommand(id, decide.Submit(decide.Submission{
 		Nonce: "nonce-" + session,
 		Waiter: waitqueue.Waiter{
-			ID:      "request-" + id,
-			Session: session,
-			Node:    "node-" + session,
-			Holder:  lease.Holder{Kind: lease.HolderController, ID: id},
-			Purpose: lease.Work,
-			Asks:    []waitqueue.Ask{{Scope: s, Units: 1, Lease: "lease-" + id}},
+			ID:            "request-" + id,
+			Session:       session,
+			Node:          "node-" + session,
+			Holder:        lease.Holder{Kind: lease.HolderController, ID: id},
+			Purpose:       lease.Work,
+			ScopeRequests: []waitqueue.ScopeRequest{{Scope: s, Units: 1, Lease: "lease-" + id}},
 		},
 	}))
 }

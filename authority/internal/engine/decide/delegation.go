@@ -87,7 +87,7 @@ func (s *txState) recallForRequest(f lease.Facts, w waitqueue.Waiter, r Submissi
 	if r.Wait > 0 && w.Mode != lease.ModeRejectNew && w.Mode != lease.ModeCancelPrevious {
 		return nil
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if !w.Takes(a) || !slices.ContainsFunc(s.leasesOf(s.scopeID(a.Scope)), lease.Lease.IsDelegation) {
 			continue
 		}

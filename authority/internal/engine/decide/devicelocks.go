@@ -129,7 +129,7 @@ func (s *txDevices) lockCandidates(queue scope.Scope, requests []waitqueue.Waite
 // listRequestsBehindRefusal returns the requests on whose candidates the refusal of w depends. The others
 // count only if a device for w is free, because one of them may keep it without need.
 func (s *txDevices) listRequestsBehindRefusal(f lease.Facts, w waitqueue.Waiter) []waitqueue.Waiter {
-	queue := w.Asks[0].Scope
+	queue := w.ScopeRequests[0].Scope
 	offer := s.offerDevices(f, queue)
 	for _, ask := range w.Devices {
 		for d := range offer.listFitting(ask.Wanted()) {

@@ -29,6 +29,6 @@ func (s *txDevices) recordStalls(f lease.Facts, line *inventory.Line, w waitqueu
 			waiter.Passes.StalledAt = f.Now
 			s.tx.putWaiter(waiter)
 		}
-		s.tx.scheduleQueueCheck(w.Asks[0].Scope, inventory.FindEndOfStall(waiter))
+		s.tx.scheduleQueueCheck(w.ScopeRequests[0].Scope, inventory.FindEndOfStall(waiter))
 	}
 }

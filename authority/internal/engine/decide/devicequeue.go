@@ -14,10 +14,10 @@ import (
 
 // submitDeviceRequest grants devices to a new request, queues it, or returns the refusal.
 func (s *txDevices) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
-	queue := w.Asks[0].Scope
+	queue := w.ScopeRequests[0].Scope
 	elsewhere := s.tx.checkOwnedHere(f, w)
 	queueCase := s.tx.buildCase(Action{Scope: queue, Session: w.Session})
-	inadmissible := lease.Admissible(s.tx.policyOf(queue), queueCase, w.Request(w.Asks[0]))
+	inadmissible := lease.Admissible(s.tx.policyOf(queue), queueCase, w.Request(w.ScopeRequests[0]))
 	if refused := cmp.Or(elsewhere, inadmissible); refused != nil {
 		return *refused
 	}
@@ -50,7 +50,7 @@ func (s *txDevices) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Sub
 
 // refuseDeviceRequest returns the refusal of a new request that cannot wait. A refusal does not rely on the free list.
 func (s *txDevices) refuseDeviceRequest(f lease.Facts, w waitqueue.Waiter, a lease.Answer) lease.Answer {
-	queue := w.Asks[0].Scope
+	queue := w.ScopeRequests[0].Scope
 	involved := s.listRequestsBehindRefusal(f, w)
 	if !s.canDecideExactly(queue, involved) {
 		s.lockCandidates(queue, involved)
@@ -174,7 +174,7 @@ func (s *txDevices) isWholeQueueLoaded(queue scope.Scope) bool {
 // tryGrantDevices grants the chosen devices, or requests a transaction that can. The grant also needs the
 // locks of unchecked.
 func (s *txDevices) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inventory.Choice, unchecked []scope.Scope) bool {
-	queue := w.Asks[0].Scope
+	queue := w.ScopeRequests[0].Scope
 	isWholeQueue := s.isWholeQueueLoaded(queue)
 	head := s.tx.loaded.Queues[s.tx.scopeID(queue)]
 	isInOrder := isWholeQueue || slices.Contains(head.Next, w.ID)
@@ -218,7 +218,7 @@ func (s *txDevices) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice in
 // keepWaitingForDevices handles a waiter that lacks a device, and returns its new state. With its candidates
 // locked, it parks a waiter whose devices are out of service, and refuses one whose devices are gone.
 func (s *txDevices) keepWaitingForDevices(f lease.Facts, line *inventory.Line, w waitqueue.Waiter) waitqueue.Waiter {
-	queue := w.Asks[0].Scope
+	queue := w.ScopeRequests[0].Scope
 	detail := inventory.DescribeShortage(w)
 	if first, isFound := line.FindWaiterInWayOf(w); isFound {
 		detail = inventory.NameJobAhead(detail, first)
@@ -260,7 +260,7 @@ func (s *txDevices) deferDevice(d *inventory.Device) {
 
 // namesDeferredDevice reports whether w names a device that deferDevice has left to the next transaction.
 func (s *txDevices) namesDeferredDevice(w waitqueue.Waiter) bool {
-	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return w.Takes(a) && s.deferred[a.Scope] })
+	return slices.ContainsFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool { return w.Takes(a) && s.deferred[a.Scope] })
 }
 
 // mayHaveRoom reports whether some request might be granted a locked device. It is a quick test that
@@ -274,12 +274,12 @@ func (s *txDevices) mayHaveRoom(f lease.Facts, d *inventory.Device) bool {
 		}
 	}
 	hasRoom := c.Scope.State == lease.Open && units < s.tx.policyOf(d.Scope).Slots()
-	return hasRoom && !s.tx.isDrainedOrFrozen(f, waitqueue.Ask{Scope: d.Scope}) && s.isSelectable(d)
+	return hasRoom && !s.tx.isDrainedOrFrozen(f, waitqueue.ScopeRequest{Scope: d.Scope}) && s.isSelectable(d)
 }
 
 // mayTakeDevice reports whether w would be granted d. For a device that is not locked it trusts the free list.
 func (s *txDevices) mayTakeDevice(f lease.Facts, w waitqueue.Waiter, d *inventory.Device) bool {
-	request := w.Request(waitqueue.Ask{Scope: d.Scope, Units: 1})
+	request := w.Request(waitqueue.ScopeRequest{Scope: d.Scope, Units: 1})
 	if !s.known.MayUse(w, d) {
 		return false
 	}
@@ -310,7 +310,7 @@ func (s *txDevices) observeDevices(f lease.Facts) []inventory.Observation {
 			}
 			isOpenWithoutQueue := c.Scope.State == lease.Open && c.Scope.Queued == 0
 			hasRoom := isOpenWithoutQueue && units < s.tx.policyOf(d.Scope).Slots()
-			free := hasRoom && !slices.ContainsFunc(c.Promises, f.IsInForce)
+			free := hasRoom && !slices.ContainsFunc(c.Reservations, f.IsInForce)
 			out = append(out, inventory.Observation{Device: d, Free: free && s.isSelectable(d), Epoch: c.Scope.Epoch})
 		}
 	}
@@ -320,7 +320,7 @@ func (s *txDevices) observeDevices(f lease.Facts) []inventory.Observation {
 // checkDevicesHere returns the refusal of w if too few of its devices belong to this site.
 func (s *txDevices) checkDevicesHere(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	var elsewhere *lease.Answer
-	choice := inventory.Match(w.Devices, s.inventory.OfferPool(w.Asks[0].Scope), func(d *inventory.Device) bool {
+	choice := inventory.Match(w.Devices, s.inventory.OfferPool(w.ScopeRequests[0].Scope), func(d *inventory.Device) bool {
 		if !s.known.MayUse(w, d) {
 			return false
 		}
@@ -339,11 +339,11 @@ func (s *txDevices) checkDevicesHere(f lease.Facts, w waitqueue.Waiter) *lease.A
 func (s *txDevices) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	var closed *inventory.Device
 	encloses := newEnclosureTest(w)
-	choice := inventory.Match(w.Devices, s.inventory.OfferPool(w.Asks[0].Scope), func(d *inventory.Device) bool {
+	choice := inventory.Match(w.Devices, s.inventory.OfferPool(w.ScopeRequests[0].Scope), func(d *inventory.Device) bool {
 		if !s.known.MayUse(w, d) || f.CheckOwnedHere(d.Scope) != nil || s.isFullOf(d, encloses) {
 			return false
 		}
-		opens := s.tx.opensWithoutOperator(f, waitqueue.Waiter{Asks: []waitqueue.Ask{{Scope: d.Scope}}})
+		opens := s.tx.opensWithoutOperator(f, waitqueue.Waiter{ScopeRequests: []waitqueue.ScopeRequest{{Scope: d.Scope}}})
 		if !opens {
 			closed = cmp.Or(closed, d)
 		}
@@ -352,7 +352,7 @@ func (s *txDevices) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter) *lease.A
 	if choice.IsComplete() || closed == nil {
 		return nil
 	}
-	ask := waitqueue.Ask{Scope: closed.Scope, Units: 1}
+	ask := waitqueue.ScopeRequest{Scope: closed.Scope, Units: 1}
 	a, _ := f.Admit(s.tx.policyOf(closed.Scope), s.tx.settleScope(f, closed.Scope, w.Session), w.Request(ask))
 	if !a.Closed() {
 		return nil

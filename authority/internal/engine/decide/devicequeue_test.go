@@ -36,14 +36,14 @@ func TestANewRequestTakesNoDeviceBeforeTheWholeQueueIsLoaded(t *testing.T) {
 	queue, a1 := free.Inventory().QueueOf(devices[0]), devices[0].Scope
 	waiterFor := func(id string, labels device.Labels) waitqueue.Waiter {
 		return waitqueue.Waiter{
-			ID:        id,
-			Session:   "s",
-			Node:      "lab",
-			Holder:    lease.Holder{Kind: lease.HolderRun, ID: id},
-			Purpose:   lease.Work,
-			WaitUntil: at.Add(time.Hour),
-			Asks:      []waitqueue.Ask{{Scope: queue, Lease: id}},
-			Devices:   []waitqueue.DeviceAsk{{Labels: labels, Lease: "lease-" + id}},
+			ID:            id,
+			Session:       "s",
+			Node:          "lab",
+			Holder:        lease.Holder{Kind: lease.HolderRun, ID: id},
+			Purpose:       lease.Work,
+			WaitUntil:     at.Add(time.Hour),
+			ScopeRequests: []waitqueue.ScopeRequest{{Scope: queue, Lease: id}},
+			Devices:       []waitqueue.DeviceRequest{{Labels: labels, Lease: "lease-" + id}},
 		}
 	}
 	loaded := store.Loaded{

@@ -69,7 +69,7 @@ func (s *txDevices) scheduleRecheck(f lease.Facts, queue scope.Scope) {
 // scheduleRecheckIfPaused takes the response of a device to w. No transaction marks the end of a pause.
 func (s *txDevices) scheduleRecheckIfPaused(f lease.Facts, w waitqueue.Waiter, a lease.Answer) {
 	if a.Code == lease.Busy && a.Reason != lease.NoReason {
-		s.scheduleRecheck(f, w.Asks[0].Scope)
+		s.scheduleRecheck(f, w.ScopeRequests[0].Scope)
 	}
 }
 
@@ -87,7 +87,7 @@ func (s *txDevices) scheduleTimedRechecks(f lease.Facts, queue scope.Scope, d *i
 		return
 	}
 	rec.Queued++ // NextReservationChange ignores the freezes of a scope for which nobody waits
-	if at := f.NextReservationChange(p, lease.Case{Scope: rec, Promises: reservations}); !at.IsZero() {
+	if at := f.NextReservationChange(p, lease.Case{Scope: rec, Reservations: reservations}); !at.IsZero() {
 		s.tx.scheduleQueueCheck(queue, at)
 	}
 }
@@ -96,7 +96,7 @@ func (s *txDevices) scheduleTimedRechecks(f lease.Facts, queue scope.Scope, d *i
 // unpark a waiter. The usual ones do not: a device goes to the next waiter, or a waiter leaves.
 func (s *txDevices) leavesWaitersInDoubt(f lease.Facts, queue scope.Scope, waiting []waitqueue.Waiter) bool {
 	for _, w := range s.tx.queues.changed.all() {
-		isInQueue := w.AsksForDevices() && w.Asks[0].Scope == queue
+		isInQueue := w.AsksForDevices() && w.ScopeRequests[0].Scope == queue
 		if isInQueue && s.mayWaiterNeedRecheck(w, waiting) {
 			return true
 		}
@@ -118,7 +118,7 @@ func (s *txDevices) mayWaiterNeedRecheck(w waitqueue.Waiter, waiting []waitqueue
 	case wasStored:
 		return true
 	}
-	mayHaveSetAside := !s.isWholeQueueLoaded(w.Asks[0].Scope) || slices.ContainsFunc(waiting, waitqueue.Waiter.AsksForSeveralDevices)
+	mayHaveSetAside := !s.isWholeQueueLoaded(w.ScopeRequests[0].Scope) || slices.ContainsFunc(waiting, waitqueue.Waiter.AsksForSeveralDevices)
 	if len(w.HeldDevices) > 0 && mayHaveSetAside { // it may take such a device, or let another process take one
 		return true
 	}
@@ -134,7 +134,7 @@ func (s *txDevices) waitsLike(w, earlier waitqueue.Waiter) bool {
 	if !isAhead || mayPassOthers || !slices.Equal(w.Selectors(), earlier.Selectors()) {
 		return false
 	}
-	for d := range s.inventory.OfferPool(w.Asks[0].Scope)(w.Devices[0].Wanted()) {
+	for d := range s.inventory.OfferPool(w.ScopeRequests[0].Scope)(w.Devices[0].Wanted()) {
 		if s.known.MayUse(w, d) != s.known.MayUse(earlier, d) {
 			return false
 		}
@@ -144,7 +144,7 @@ func (s *txDevices) waitsLike(w, earlier waitqueue.Waiter) bool {
 
 // mayDeviceNeedRecheck is about a locked device that has changed.
 func (s *txDevices) mayDeviceNeedRecheck(f lease.Facts, d *inventory.Device, waiting []waitqueue.Waiter) bool {
-	if s.tx.needsOperatorToOpen(f, waitqueue.Ask{Scope: d.Scope}) { // it may have been the last one in service
+	if s.tx.needsOperatorToOpen(f, waitqueue.ScopeRequest{Scope: d.Scope}) { // it may have been the last one in service
 		return true
 	}
 	queue := s.inventory.QueueOf(d)

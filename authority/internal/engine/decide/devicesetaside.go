@@ -88,7 +88,7 @@ func (s *txDevices) isInService(f lease.Facts, d *inventory.Device) bool {
 }
 
 func (s *txDevices) isClosedUntilOperator(f lease.Facts, d *inventory.Device) bool {
-	return f.CheckOwnedHere(d.Scope) != nil || s.tx.needsOperatorToOpen(f, waitqueue.Ask{Scope: d.Scope})
+	return f.CheckOwnedHere(d.Scope) != nil || s.tx.needsOperatorToOpen(f, waitqueue.ScopeRequest{Scope: d.Scope})
 }
 
 // findOutage says why a locked device is out of service for a time that no operator has to end, or returns nil.
@@ -165,7 +165,7 @@ func (s *txDevices) parkDuringOutage(f lease.Facts, w waitqueue.Waiter) waitqueu
 	if !w.AsksForSeveralDevices() || s.tx.queues.newRequests[w.ID] { // a new request that is parked would be refused
 		return w.Unpark()
 	}
-	queue := w.Asks[0].Scope
+	queue := w.ScopeRequests[0].Scope
 	var missing *inventory.Device
 	choice := inventory.Match(w.Devices, s.inventory.OfferPool(queue), func(d *inventory.Device) bool {
 		if !s.known.MayUse(w, d) || s.isClosedUntilOperator(f, d) {
@@ -191,7 +191,7 @@ func (s *txDevices) unparkAfterOutage(f lease.Facts, w waitqueue.Waiter) waitque
 	if w.ParkedFor != lease.ScopeCleaning {
 		return w
 	}
-	for _, d := range s.byQueue[w.Asks[0].Scope] {
+	for _, d := range s.byQueue[w.ScopeRequests[0].Scope] {
 		id := s.tx.scopeID(d.Scope)
 		before := lease.Case{Scope: s.tx.loaded.Scopes[id], Leases: s.tx.loaded.Leases[id], Unsettled: s.tx.loaded.Unsettled[id]}
 		wasOut := describeLongBlock(f, s.tx.policyOf(d.Scope), before) != ""

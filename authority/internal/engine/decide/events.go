@@ -89,7 +89,7 @@ func findBlockingHolder(w waitqueue.Waiter, a *lease.Answer, loaded store.Loaded
 	if a.Holder != nil {
 		return a.Holder
 	}
-	for _, wanted := range w.Asks {
+	for _, wanted := range w.ScopeRequests {
 		isOtherHolder := func(l lease.Lease) bool { return l.Scope == wanted.Scope && l.ID != wanted.Lease }
 		for _, leases := range [][]lease.Lease{loaded.Leases[wanted.Scope.ID()], changes.Leases} {
 			if i := slices.IndexFunc(leases, isOtherHolder); i >= 0 {

@@ -25,7 +25,7 @@ func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 	}
 	if v, _ := s.lookupSession(w.Session); !f.Alive(v) {
 		// During an expiry pause the waiter keeps its place, but it gets nothing before the next heartbeat.
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			s.scheduleQueueCheck(a.Scope, f.Now.Add(expiredSessionRecheck))
 		}
 		return waitqueue.Stays
@@ -51,7 +51,7 @@ func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 // areAllScopesLocked reports whether everything that w asks for was locked by this
 // transaction: only then may anything of it change.
 func (s *txState) areAllScopesLocked(w waitqueue.Waiter) bool {
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if _, ok := s.loaded.Scopes[s.scopeID(a.Scope)]; !ok {
 			return false
 		}
@@ -62,7 +62,7 @@ func (s *txState) areAllScopesLocked(w waitqueue.Waiter) bool {
 // checkAllScopes returns a refusal of w, or nil. A scope that rejects w outweighs a busy one, and is returned too.
 func (s *txState) checkAllScopes(f lease.Facts, w waitqueue.Waiter) (*lease.Answer, scope.Scope) {
 	var busy *lease.Answer
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		refusal := s.checkScopeAdmits(f, w, a)
 		if refusal != nil && refusal.Code != lease.Busy {
 			return refusal, a.Scope
@@ -74,7 +74,7 @@ func (s *txState) checkAllScopes(f lease.Facts, w waitqueue.Waiter) (*lease.Answ
 
 // checkScopeAdmits checks whether one scope of w would be granted. It schedules another check when
 // the scope is busy for a reason that no release removes.
-func (s *txState) checkScopeAdmits(f lease.Facts, w waitqueue.Waiter, a waitqueue.Ask) *lease.Answer {
+func (s *txState) checkScopeAdmits(f lease.Facts, w waitqueue.Waiter, a waitqueue.ScopeRequest) *lease.Answer {
 	answer, isAdmitted := s.admitUnderTerms(f, s.settleForWaiter(f, w, a), w, a)
 	if isAdmitted {
 		return nil
@@ -93,7 +93,7 @@ func (s *txState) settleScope(f lease.Facts, sc scope.Scope, session string) lea
 	a := Action{Scope: sc, Session: session}
 	c := s.buildCase(a)
 	ch := f.Settle(s.policyOf(sc), c)
-	if len(ch.Leases) > 0 || len(ch.Promises) > 0 {
+	if len(ch.Leases) > 0 || len(ch.Reservations) > 0 {
 		s.applyChange(Action{Scope: sc}, ch, c.Apply(ch))
 		s.requireResetAfterTouch(f, Action{Scope: sc}, ch, nil)
 		c = s.buildCase(a)
@@ -107,7 +107,7 @@ func (s *txState) settleScope(f lease.Facts, sc scope.Scope, session string) lea
 // grantAllScopes grants everything that w asks for. Nothing is applied unless every grant is valid.
 func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
 	holder, _ := s.lookupSession(w.Session)
-	asks := w.LeaseAsks()
+	asks := w.LeaseRequests()
 	steps := make([]validatedChange, len(asks))
 	answers := make([]lease.Answer, len(asks))
 	for i, a := range asks {
@@ -133,7 +133,7 @@ func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
 }
 
 // planGrant computes the grant of one scope without applying it, or returns the refusal.
-func (s *txState) planGrant(f lease.Facts, holder lease.Session, w waitqueue.Waiter, ask waitqueue.Ask) (validatedChange, *lease.Answer) {
+func (s *txState) planGrant(f lease.Facts, holder lease.Session, w waitqueue.Waiter, ask waitqueue.ScopeRequest) (validatedChange, *lease.Answer) {
 	sc := ask.Scope
 	c, isShort := s.buildShortCase(w, ask)
 	if !isShort {

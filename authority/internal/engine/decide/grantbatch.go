@@ -78,7 +78,7 @@ func (o Outcome) FollowUp(scopes []scope.Scope) Action {
 }
 
 // settleForWaiter is settleScope for a decision on w. The case may be a short one.
-func (s *txState) settleForWaiter(f lease.Facts, w waitqueue.Waiter, a waitqueue.Ask) lease.Case {
+func (s *txState) settleForWaiter(f lease.Facts, w waitqueue.Waiter, a waitqueue.ScopeRequest) lease.Case {
 	if c, ok := s.buildShortCase(w, a); ok {
 		return c
 	}
@@ -91,13 +91,13 @@ func (s *txState) settleForWaiter(f lease.Facts, w waitqueue.Waiter, a waitqueue
 	return c
 }
 
-func (s *txState) mayUseGrantBatch(w waitqueue.Waiter, a waitqueue.Ask) bool {
-	isOneScope := len(w.Asks) == 1 && a.Scope.Kind() != scope.Device
+func (s *txState) mayUseGrantBatch(w waitqueue.Waiter, a waitqueue.ScopeRequest) bool {
+	isOneScope := len(w.ScopeRequests) == 1 && a.Scope.Kind() != scope.Device
 	return s.batches.open != nil && isOneScope && w.Request(a).FitsGrantBatch()
 }
 
 // buildShortCase returns false if the scope has no batch that can decide w.
-func (s *txState) buildShortCase(w waitqueue.Waiter, a waitqueue.Ask) (lease.Case, bool) {
+func (s *txState) buildShortCase(w waitqueue.Waiter, a waitqueue.ScopeRequest) (lease.Case, bool) {
 	b := s.batches.open[s.scopeID(a.Scope)]
 	if b == nil || !s.mayUseGrantBatch(w, a) {
 		return lease.Case{}, false

@@ -41,7 +41,7 @@ func (s *txState) cancelPrevious(f lease.Facts, w waitqueue.Waiter, r Submission
 	if isClosed {
 		return nil
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		for _, l := range slices.Clone(s.leasesOf(s.scopeID(a.Scope))) {
 			if l.Units() == 0 {
 				continue
@@ -80,7 +80,7 @@ func (s *txState) listReplaceableWaiters(f lease.Facts, w waitqueue.Waiter) ([]w
 	if len(s.missingLocks) > 0 {
 		return nil, &lease.Answer{Code: lease.Busy} // never sent: the transaction runs again with more locks
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			switch {
 			case l.IsEnding(), l.Units() == 0:
@@ -140,7 +140,7 @@ func (s *txState) checkMissedCancel(f lease.Facts, w waitqueue.Waiter, r Submiss
 		return nil
 	}
 	s.ensureQueueHeads(f, w)
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		first, exists := s.lookupWaiter(s.queues.heads[s.scopeID(a.Scope)].first.ID)
 		if !exists || first.Mode != lease.ModeCancelPrevious || !w.Takes(a) {
 			continue
@@ -185,7 +185,7 @@ func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.An
 	if w.Lineage == "" || w.Heir {
 		return nil
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 && !l.IsKeep() {
 				v, _ := s.lookupSession(l.Session)
@@ -250,7 +250,7 @@ func isLineageWaitedFor(w waitqueue.Waiter, waiting []waitqueue.Waiter, lineageL
 		}
 	}
 	return len(holds) > 0 && slices.ContainsFunc(waiting, func(other waitqueue.Waiter) bool {
-		return other.AsksForDevices() || slices.ContainsFunc(other.Asks, func(a waitqueue.Ask) bool { return holds[a.Scope] })
+		return other.AsksForDevices() || slices.ContainsFunc(other.ScopeRequests, func(a waitqueue.ScopeRequest) bool { return holds[a.Scope] })
 	})
 }
 
@@ -281,8 +281,8 @@ func (s *txState) deadlockCandidates() []waitqueue.Waiter {
 // mayLineageHold is false if lineageLeases has no lease of an operation, nor of one that it is a part of.
 // It copies nothing, because it runs for each new job of a batch.
 func (s *txState) mayLineageHold(lineage string) bool {
-	for i := range s.loaded.Kin {
-		if lease.PartOf(lineage, s.loaded.Kin[i].Lineage) {
+	for i := range s.loaded.LineageLeases {
+		if lease.PartOf(lineage, s.loaded.LineageLeases[i].Lineage) {
 			return true
 		}
 	}
@@ -292,7 +292,7 @@ func (s *txState) mayLineageHold(lineage string) bool {
 // lineageLeases returns the leases of operations that may hold more than one.
 func (s *txState) lineageLeases() []lease.Lease {
 	var out []lease.Lease
-	for _, l := range s.loaded.Kin {
+	for _, l := range s.loaded.LineageLeases {
 		if _, changed := s.leases.rows[l.ID]; !changed {
 			out = append(out, l)
 		}

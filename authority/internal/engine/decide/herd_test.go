@@ -26,13 +26,13 @@ func BenchmarkHerd(b *testing.B) {
 						Nonce: "nonce-a",
 						Wait:  time.Hour,
 						Waiter: waitqueue.Waiter{
-							ID:      id,
-							Session: "a",
-							Node:    "node-a",
-							Purpose: lease.Work,
-							Mode:    lease.ModeQueue,
-							Holder:  lease.Holder{Kind: lease.HolderRun, ID: id},
-							Asks:    []waitqueue.Ask{{Scope: prod, Units: 1, Lease: "L" + id}},
+							ID:            id,
+							Session:       "a",
+							Node:          "node-a",
+							Purpose:       lease.Work,
+							Mode:          lease.ModeQueue,
+							Holder:        lease.Holder{Kind: lease.HolderRun, ID: id},
+							ScopeRequests: []waitqueue.ScopeRequest{{Scope: prod, Units: 1, Lease: "L" + id}},
 						},
 					})
 				}

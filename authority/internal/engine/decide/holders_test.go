@@ -26,13 +26,13 @@ func newCrowd(n, capacity int) crowd {
 	w := newWorld()
 	sc := w.addScope("staging", capacity)
 	w.openSessions("a", "b")
-	_, a := w.submitRequest("a", time.Hour, nil, waitqueue.Ask{Scope: sc, Units: capacity})
+	_, a := w.submitRequest("a", time.Hour, nil, waitqueue.ScopeRequest{Scope: sc, Units: capacity})
 	w.claimLease(*a.Lease)
 	first, _ := w.submitWaiting("b", func(v *waitqueue.Waiter) { v.Options.Shared = capacity == 1 }, sc)
 	for i := 1; i < n; i++ {
 		v := w.waiters[first]
 		v.ID = fmt.Sprintf("S%06d", i)
-		v.Asks = []waitqueue.Ask{{Scope: sc, Units: 1, Lease: "L" + v.ID}}
+		v.ScopeRequests = []waitqueue.ScopeRequest{{Scope: sc, Units: 1, Lease: "L" + v.ID}}
 		w.waiters[v.ID] = v
 	}
 	rec := w.records[sc.ID()]
@@ -81,7 +81,7 @@ func TestServe_GrantsManyWaitersInOrderUpToTheLimit(t *testing.T) {
 			held := c.leasesOf(c.scope)
 			require.Len(t, held, tc.granted)
 			for i, l := range held {
-				require.Equal(t, queue[i].Asks[0].Lease, l.ID)
+				require.Equal(t, queue[i].ScopeRequests[0].Lease, l.ID)
 				require.Equal(t, c.holder.Epoch+epoch.Epoch(i+1), l.Epoch)
 				require.Equal(t, []int{tc.firstSlot + i}, l.Slots)
 			}

@@ -79,8 +79,8 @@ func (s *txState) markWaitersGivenBack(sc scope.Scope, lineage, by string) {
 		case !s.areAllScopesLocked(w):
 			s.missingLocks = append(s.missingLocks, w.Scopes()...)
 		default:
-			w.Asks = slices.Clone(w.Asks)
-			w.Asks[slices.Index(w.Scopes(), sc)].GivenBackBy = by
+			w.ScopeRequests = slices.Clone(w.ScopeRequests)
+			w.ScopeRequests[slices.Index(w.Scopes(), sc)].GivenBackBy = by
 			s.putWaiter(w)
 		}
 	}
@@ -127,7 +127,7 @@ func (s *txState) findParkingKeep(w waitqueue.Waiter, sc scope.Scope) (lease.Lea
 
 // parkIfKept returns w as parked, if a keep parks it. Its scopes must be locked and settled.
 func (s *txState) parkIfKept(w waitqueue.Waiter) waitqueue.Waiter {
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if k, isKept := s.findParkingKeep(w, a.Scope); isKept {
 			detail := fmt.Sprintf("%s is kept for %s until %s, and other jobs may go first meanwhile",
 				a.Scope, k.Lineage, timetext.Format(k.MaxUntil.UTC()))
@@ -143,7 +143,7 @@ func (s *txState) hasKeptScope(w waitqueue.Waiter) bool {
 		return false
 	}
 	isKeptForIt := func(l lease.Lease) bool { return l.KeptFor(w.Lineage) }
-	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
+	return slices.ContainsFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool {
 		return w.Takes(a) && slices.ContainsFunc(s.leasesOf(s.scopeID(a.Scope)), isKeptForIt)
 	})
 }
@@ -154,7 +154,7 @@ func (s *txState) findBlockingKeep(f lease.Facts, w waitqueue.Waiter) *lease.Sum
 	if w.Parked != "" && w.ParkedFor != lease.ScopeKept {
 		return nil
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			if l.IsKeep() && !l.KeptFor(w.Lineage) {
 				return f.Summarize(l, lease.Session{})
@@ -173,7 +173,7 @@ func (s *txState) promoteIfNextJob(f lease.Facts, w waitqueue.Waiter) waitqueue.
 	if !s.hasKeptScope(w) {
 		return w
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		s.settleScope(f, a.Scope, w.Session)
 	}
 	if !s.hasKeptScope(w) { // the keep has expired

@@ -33,8 +33,8 @@ func (w *world) letPass(d time.Duration, scopes ...scope.Scope) {
 
 // copyPassFor copies into a request what the policies say about passing.
 func (w *world) copyPassFor(v *waitqueue.Waiter) {
-	for i, a := range v.Asks {
-		v.Asks[i].PassFor = w.policies[a.Scope].PassFor
+	for i, a := range v.ScopeRequests {
+		v.ScopeRequests[i].PassFor = w.policies[a.Scope].PassFor
 	}
 }
 
@@ -100,9 +100,9 @@ func (p *passingWorkload) runStep() {
 }
 
 func (p *passingWorkload) submitRandomRequest(scopes int) {
-	var wanted []waitqueue.Ask
+	var wanted []waitqueue.ScopeRequest
 	for _, i := range p.rng.Perm(len(p.scopes))[:scopes] {
-		wanted = append(wanted, waitqueue.Ask{Scope: p.scopes[i], Units: 1 + p.rng.IntN(p.policies[p.scopes[i]].Slots())})
+		wanted = append(wanted, waitqueue.ScopeRequest{Scope: p.scopes[i], Units: 1 + p.rng.IntN(p.policies[p.scopes[i]].Slots())})
 	}
 	p.submitRequest(p.nodes[0], time.Hour, p.copyPassFor, wanted...)
 }
@@ -146,19 +146,19 @@ func (p *passingWorkload) checkPassingRule(l lease.Lease, arrival bool) {
 }
 
 func (p *passingWorkload) mayBePassed(v waitqueue.Waiter, sc scope.Scope) bool {
-	return len(v.Asks) > 1 && p.now.Sub(v.EnqueuedAt) < p.policies[sc].PassFor
+	return len(v.ScopeRequests) > 1 && p.now.Sub(v.EnqueuedAt) < p.policies[sc].PassFor
 }
 
 // isGrantable reports whether v fits, and waits behind nothing that it may not pass.
 func (p *passingWorkload) isGrantable(v waitqueue.Waiter) bool {
-	for _, a := range v.Asks {
+	for _, a := range v.ScopeRequests {
 		used := a.Units
 		for _, l := range p.leasesOf(a.Scope) {
 			used += l.Units()
 		}
 		queue := p.waitersOf(a.Scope)
 		before := queue[:slices.IndexFunc(queue, func(other waitqueue.Waiter) bool { return other.ID == v.ID })]
-		blocks := func(other waitqueue.Waiter) bool { return len(v.Asks) > 1 || !p.mayBePassed(other, a.Scope) }
+		blocks := func(other waitqueue.Waiter) bool { return len(v.ScopeRequests) > 1 || !p.mayBePassed(other, a.Scope) }
 		if used > p.policies[a.Scope].Slots() || len(before) >= store.Heads || slices.ContainsFunc(before, blocks) {
 			return false
 		}

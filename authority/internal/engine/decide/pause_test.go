@@ -16,13 +16,13 @@ import (
 
 func newWaiter(id string, s scope.Scope) waitqueue.Waiter {
 	return waitqueue.Waiter{
-		ID:        id,
-		Session:   "a",
-		Node:      "node-a",
-		Holder:    lease.Holder{Kind: lease.HolderRun, ID: id},
-		Purpose:   lease.Work,
-		WaitUntil: now.Add(time.Hour),
-		Asks:      []waitqueue.Ask{{Scope: s, Units: 1, Lease: "lease-" + id}},
+		ID:            id,
+		Session:       "a",
+		Node:          "node-a",
+		Holder:        lease.Holder{Kind: lease.HolderRun, ID: id},
+		Purpose:       lease.Work,
+		WaitUntil:     now.Add(time.Hour),
+		ScopeRequests: []waitqueue.ScopeRequest{{Scope: s, Units: 1, Lease: "lease-" + id}},
 	}
 }
 
@@ -72,7 +72,7 @@ func TestSubmit_NamesThePauseForAFreeDevice(t *testing.T) {
 		l.Scopes[s.ID()] = lease.Record{Scope: s, State: lease.Open}
 	}
 	w := newWaiter("cron", queue)
-	w.Asks[0].Units = 0
-	w.Devices = []waitqueue.DeviceAsk{{Labels: "model=a", Lease: "lease-device"}}
+	w.ScopeRequests[0].Units = 0
+	w.Devices = []waitqueue.DeviceRequest{{Labels: "model=a", Lease: "lease-device"}}
 	require.Equal(t, lease.Switchover, submitDuringSwitchover(t, d, l, w).Reason)
 }

@@ -27,7 +27,7 @@ func TestI9_ARequestThatIsSentAgainKeepsItsPositionAndGainsNone(t *testing.T) {
 		"after a missed turn":            {again: decide.Submission{Former: "former", Waited: time.Hour, MaxPriority: most, MissedTurn: true}, position: 4},
 		"the proof of another job":       {decide.Submission{Former: "former"}, func(_ *world, v *waitqueue.Waiter) { v.Holder.ID = "other" }, 4},
 		"the proof of another node":      {decide.Submission{Former: "former"}, func(_ *world, v *waitqueue.Waiter) { v.Node = "other" }, 4},
-		"the proof for another scope":    {decide.Submission{Former: "former"}, func(w *world, v *waitqueue.Waiter) { v.Asks = askOneUnitEach(w.addScope("dns", 1)) }, 4},
+		"the proof for another scope":    {decide.Submission{Former: "former"}, func(w *world, v *waitqueue.Waiter) { v.ScopeRequests = askOneUnitEach(w.addScope("dns", 1)) }, 4},
 		"the proof has had its turn":     {decide.Submission{Former: "former"}, func(_ *world, v *waitqueue.Waiter) { v.State = waitqueue.Granted }, 4},
 		"the proof has left long ago":    {decide.Submission{Former: "former"}, func(w *world, v *waitqueue.Waiter) { v.EndedAt = w.now.Add(-2 * time.Minute) }, 4},
 	} {
@@ -41,7 +41,7 @@ func TestI9_ARequestThatIsSentAgainKeepsItsPositionAndGainsNone(t *testing.T) {
 		}
 		w.now = end
 		w.openSessions("a", "b")
-		job := waitqueue.Waiter{ID: "former", Session: "b", Node: "node-b", Purpose: lease.Work, Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Asks: askOneUnitEach(prod)}
+		job := waitqueue.Waiter{ID: "former", Session: "b", Node: "node-b", Purpose: lease.Work, Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, ScopeRequests: askOneUnitEach(prod)}
 		former := job.Enqueue(end.Add(-20*time.Minute), time.Minute).Leave(end, lease.Cancelled, "")
 		if c.change != nil {
 			c.change(w, &former)

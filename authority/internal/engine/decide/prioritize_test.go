@@ -69,7 +69,7 @@ func TestALoweredRequestOvertakesNobodyBehindTheHeads(t *testing.T) {
 	w := newWorld()
 	pool := w.addScope("pool", 2*store.Heads)
 	w.openSessions("a", "b")
-	_, all := w.submitRequest("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 2 * store.Heads})
+	_, all := w.submitRequest("a", time.Hour, nil, waitqueue.ScopeRequest{Scope: pool, Units: 2 * store.Heads})
 	w.claimLease(*all.Lease)
 	lowered, _ := w.submitWaiting("b", func(v *waitqueue.Waiter) { v.Priority = 9 }, pool)
 	for range 2 * store.Heads {

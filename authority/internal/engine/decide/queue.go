@@ -65,7 +65,7 @@ func (s *txState) waitersFor(scopes []scope.Scope) []waitqueue.Waiter {
 			return
 		}
 		seen[id] = true
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			if wanted[a.Scope] {
 				out = append(out, w)
 				return
@@ -94,7 +94,7 @@ func (s *txState) putWaiter(w waitqueue.Waiter) {
 	if w.State != waitqueue.Waiting {
 		s.addToQueuedCount(w, -1)
 	}
-	for _, a := range w.Asks { // parked or not, the change may affect the waiters behind it
+	for _, a := range w.ScopeRequests { // parked or not, the change may affect the waiters behind it
 		s.markQueueChanged(s.scopeID(a.Scope))
 	}
 }
@@ -118,7 +118,7 @@ func (s *txState) enqueueWaiter(f lease.Facts, w waitqueue.Waiter) {
 
 // updateQueueHeads makes w the head of each queue in which no other request is served before it.
 func (s *txState) updateQueueHeads(f lease.Facts, w waitqueue.Waiter) {
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		h, known := s.queues.heads[s.scopeID(a.Scope)]
 		if known && w.Parked == "" && w.Takes(a) {
 			s.queues.heads[s.scopeID(a.Scope)] = h.withWaiter(w.Key(), s.letsOthersPass(f, w, a.Scope))
@@ -127,7 +127,7 @@ func (s *txState) updateQueueHeads(f lease.Facts, w waitqueue.Waiter) {
 }
 
 func (s *txState) addToQueuedCount(w waitqueue.Waiter, by int) {
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		rec := s.scopeRecord(a.Scope)
 		rec.Queued = max(rec.Queued+by, 0)
 		s.scopes.put(s.scopeID(a.Scope), rec)
@@ -250,7 +250,7 @@ func (s *txState) mayUnloadedWaiterBeNext(f lease.Facts, sc scope.Scope) bool {
 
 // areEarlierWaitersLoaded reports whether every request that is served before w was loaded.
 func (s *txState) areEarlierWaitersLoaded(w waitqueue.Waiter) bool {
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		q := s.loaded.Queues[s.scopeID(a.Scope)]
 		if len(q.Next) < store.Heads || !w.Takes(a) {
 			continue
@@ -274,7 +274,7 @@ func (s *txState) scheduleQueueCheck(sc scope.Scope, at time.Time) {
 // its locks. Without this check two waiters for sets would request transactions for each
 // other for ever.
 func (s *txState) hasQueueChanged(f lease.Facts, w waitqueue.Waiter) bool {
-	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return s.hasScopeChanged(f, a.Scope) })
+	return slices.ContainsFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool { return s.hasScopeChanged(f, a.Scope) })
 }
 
 // hasScopeChanged reports whether this transaction has changed a scope, or has found it due.
@@ -335,7 +335,7 @@ func isEarlierKey(k, other waitqueue.Key) bool { return k.ID != "" && k.Compare(
 
 // mayPassWaitingSets reports whether the policy lets a request such as w pass waiting sets.
 func (s *txState) mayPassWaitingSets(w waitqueue.Waiter) bool {
-	return !w.IsSet() && w.Takes(w.Asks[0]) && s.policyOf(w.Asks[0].Scope).PassFor > 0
+	return !w.IsSet() && w.Takes(w.ScopeRequests[0]) && s.policyOf(w.ScopeRequests[0].Scope).PassFor > 0
 }
 
 // letsOthersPass reports whether others may pass w. They may not while w itself may be next.
@@ -346,7 +346,7 @@ func (s *txState) letsOthersPass(f lease.Facts, w waitqueue.Waiter, sc scope.Sco
 // lockSetsBefore runs the transaction again with the scopes of the sets in the queue of w, if w
 // could pass a set whose turn is undecided. A request that cannot wait needs that decision now.
 func (s *txState) lockSetsBefore(f lease.Facts, w waitqueue.Waiter) {
-	sc := w.Asks[0].Scope
+	sc := w.ScopeRequests[0].Scope
 	set, ok := s.lookupWaiter(s.queues.heads[s.scopeID(sc)].impassable.ID)
 	if w.IsSet() || !ok || !set.LetsPass(sc, f.Now) {
 		return
@@ -360,9 +360,9 @@ func (s *txState) lockSetsBefore(f lease.Facts, w waitqueue.Waiter) {
 
 // describeBlockingSet says which set keeps w from its scope, or returns "".
 func (s *txState) describeBlockingSet(f lease.Facts, w waitqueue.Waiter) string {
-	sc := w.Asks[0].Scope
+	sc := w.ScopeRequests[0].Scope
 	first := s.queues.heads[s.scopeID(sc)].first
-	if w.IsSet() || !w.Takes(w.Asks[0]) || !isEarlierKey(first, w.Key()) {
+	if w.IsSet() || !w.Takes(w.ScopeRequests[0]) || !isEarlierKey(first, w.Key()) {
 		return ""
 	}
 	set, _ := s.lookupWaiter(first.ID)
@@ -380,7 +380,7 @@ func (s *txState) recordPassedSet(w waitqueue.Waiter) {
 	if !s.maySetWaitBefore(w) {
 		return
 	}
-	if set := s.firstWaiter(w.Asks[0].Scope); set != nil && set.IsSet() && isEarlierKey(set.Key(), w.Key()) {
+	if set := s.firstWaiter(w.ScopeRequests[0].Scope); set != nil && set.IsSet() && isEarlierKey(set.Key(), w.Key()) {
 		s.queues.passed = append(s.queues.passed, Passed{Waiter: w, Set: *set})
 	}
 }
@@ -440,7 +440,7 @@ func (s *txState) changePriority(f lease.Facts, r NewPriority) lease.Answer {
 	}
 	s.putWaiter(moved)
 	change := fmt.Sprintf("request %s of %s from priority %d to %d", w.ID, w.Holder, w.Priority, r.Priority)
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		s.audit = append(s.audit, lease.Audit{
 			At:     f.Stamp(),
 			Actor:  r.Actor,

@@ -52,7 +52,7 @@ func TestFC31_HundredWaitersAreGrantedInTheirOrder(t *testing.T) {
 	for range want {
 		w.releaseLease(l)
 		l = w.leasesOf(prod)[0]
-		i := slices.IndexFunc(want, func(id string) bool { return w.waiters[id].Asks[0].Lease == l.ID })
+		i := slices.IndexFunc(want, func(id string) bool { return w.waiters[id].ScopeRequests[0].Lease == l.ID })
 		got = append(got, want[i])
 	}
 	require.Equal(t, want, got)
@@ -190,17 +190,17 @@ func TestFC14_UnitsAreCountedFromLeases(t *testing.T) {
 	w := newWorld()
 	pool := w.addScope("pool", 4)
 	w.openSessions("a")
-	_, two := w.submitRequest("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2})
-	_, one := w.submitRequest("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
+	_, two := w.submitRequest("a", 0, nil, waitqueue.ScopeRequest{Scope: pool, Units: 2})
+	_, one := w.submitRequest("a", 0, nil, waitqueue.ScopeRequest{Scope: pool, Units: 1})
 	require.Equal(t, []int{0, 1}, two.Lease.Slots)
 	require.Equal(t, []int{2}, one.Lease.Slots)
-	_, tooMany := w.submitRequest("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2})
+	_, tooMany := w.submitRequest("a", 0, nil, waitqueue.ScopeRequest{Scope: pool, Units: 2})
 	require.Equal(t, lease.Busy, tooMany.Code)
 	w.releaseLease(*two.Lease)
 	require.Equal(t, lease.AlreadyEnded, w.releaseLease(*two.Lease).Code, "a late repeat frees nothing more")
-	_, again := w.submitRequest("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 3})
+	_, again := w.submitRequest("a", 0, nil, waitqueue.ScopeRequest{Scope: pool, Units: 3})
 	require.Equal(t, []int{0, 1, 3}, again.Lease.Slots, "lowest free first")
-	_, never := w.submitRequest("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 5})
+	_, never := w.submitRequest("a", time.Hour, nil, waitqueue.ScopeRequest{Scope: pool, Units: 5})
 	require.Equal(t, lease.NeverFits, never.Reason)
 }
 
@@ -214,7 +214,7 @@ func TestFC16_FC40_ALoweredCapacityEvictsNobodyAndARaisedOneWakes(t *testing.T) 
 		w.claimLease(*a.Lease)
 	}
 	id, _ := w.submitWaiting("a", nil, pool)
-	big, _ := w.submitRequest("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 3})
+	big, _ := w.submitRequest("a", time.Hour, nil, waitqueue.ScopeRequest{Scope: pool, Units: 3})
 	w.addScope("pool", 2)
 	w.runActions(decide.Serve([]scope.Scope{pool}))
 	require.Len(t, w.leasesOf(pool), 3, "over capacity, nobody is evicted")
@@ -264,20 +264,20 @@ func TestNobodyOvertakesWhomATransactionHasNotSeen(t *testing.T) {
 	w := newWorld()
 	pool := w.addScope("pool", 2*store.Heads+4)
 	w.openSessions("a")
-	_, all := w.submitRequest("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2*store.Heads + 4})
+	_, all := w.submitRequest("a", 0, nil, waitqueue.ScopeRequest{Scope: pool, Units: 2*store.Heads + 4})
 	var ids []string
 	for range 2 * store.Heads {
 		id, _ := w.submitWaiting("a", nil, pool)
 		ids = append(ids, id)
 	}
 	w.releaseLease(*all.Lease)
-	_, late := w.submitRequest("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
+	_, late := w.submitRequest("a", 0, nil, waitqueue.ScopeRequest{Scope: pool, Units: 1})
 	require.Equal(t, lease.Busy, late.Code, "eight others go first")
 	w.runFollowUps()
 	for _, id := range ids {
 		require.Equal(t, waitqueue.Granted, w.waiters[id].State)
 	}
-	_, late = w.submitRequest("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
+	_, late = w.submitRequest("a", 0, nil, waitqueue.ScopeRequest{Scope: pool, Units: 1})
 	require.Equal(t, lease.Acquired, late.Code)
 }
 
@@ -401,7 +401,7 @@ func TestFC90_ARequestThatIsSentTwiceIsGrantedOnce(t *testing.T) {
 	newcomer.ID = "R-new"
 	newcomer.Session = "b"
 	newcomer.Node = "node-b"
-	newcomer.Asks = []waitqueue.Ask{{Scope: wanted, Units: 1, Lease: "L-new"}}
+	newcomer.ScopeRequests = []waitqueue.ScopeRequest{{Scope: wanted, Units: 1, Lease: "L-new"}}
 	answers := w.runActions(
 		decide.Release(wanted, lease.ReleaseRequest{Ref: refOf(held), Why: lease.Released}),
 		decide.Submit(decide.Submission{Waiter: newcomer, Nonce: "nonce-b", Wait: time.Hour}), again, // it serves the queue first

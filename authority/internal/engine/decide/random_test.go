@@ -101,10 +101,10 @@ func (r *randomWorkload) runStep() {
 }
 
 func (r *randomWorkload) submitRandomRequest() {
-	var wanted []waitqueue.Ask
+	var wanted []waitqueue.ScopeRequest
 	for _, i := range r.rng.Perm(len(r.scopes))[:1+r.rng.IntN(3)] {
 		units := 1 + r.rng.IntN(r.policies[r.scopes[i]].Slots())
-		wanted = append(wanted, waitqueue.Ask{Scope: r.scopes[i], Units: units})
+		wanted = append(wanted, waitqueue.ScopeRequest{Scope: r.scopes[i], Units: units})
 	}
 	wait := time.Duration(r.rng.IntN(3)) * 20 * time.Second
 	_, a := r.submitRequest(r.nodes[r.rng.IntN(len(r.nodes))], wait, func(v *waitqueue.Waiter) {
@@ -214,17 +214,17 @@ func (r *randomWorkload) checkInvariants() {
 	}
 	for _, v := range r.waiters {
 		granted := 0
-		for _, a := range v.Asks {
+		for _, a := range v.ScopeRequests {
 			if _, ok := r.leases[a.Lease]; ok {
 				granted++
 			}
 		}
 		want := 0
 		if v.State == waitqueue.Granted {
-			want = len(v.Asks)
+			want = len(v.ScopeRequests)
 		}
 		if granted != want {
-			r.t.Fatalf("request %s is %s with %d of %d leases (I8)", v.ID, v.State, granted, len(v.Asks))
+			r.t.Fatalf("request %s is %s with %d of %d leases (I8)", v.ID, v.State, granted, len(v.ScopeRequests))
 		}
 	}
 	r.checkRefusalsReportedOnce()
@@ -258,7 +258,7 @@ func (r *randomWorkload) dropEndedRecords() {
 // queues, and whose scopes are free.
 func (r *randomWorkload) checkNoGrantableWaiter() {
 	for _, v := range r.waiters {
-		free := !slices.ContainsFunc(v.Asks, func(a waitqueue.Ask) bool {
+		free := !slices.ContainsFunc(v.ScopeRequests, func(a waitqueue.ScopeRequest) bool {
 			used := 0
 			for _, l := range r.leasesOf(a.Scope) {
 				used += l.Units()

@@ -23,14 +23,14 @@ type Refused struct {
 	Ahead          []waitqueue.Waiter            // the first requests of those scopes
 
 	// Of a deadlock: the requests and leases that can be part of it.
-	Ring []waitqueue.Waiter
-	Kin  []lease.Lease
+	Ring          []waitqueue.Waiter
+	LineageLeases []lease.Lease
 }
 
 // recordImmediateRefusal records the refusal of a request that has not joined a queue. A refusal of its session
 // does not count, because its sidecar retries.
 func (s *txState) recordImmediateRefusal(f lease.Facts, w *waitqueue.Waiter, a lease.Answer) {
-	if w == nil || len(w.Asks) == 0 {
+	if w == nil || len(w.ScopeRequests) == 0 {
 		return
 	}
 	isRefusal := a.Code == lease.Busy || a.Code == lease.Rejected
@@ -79,11 +79,11 @@ func describeWaitTimeout(w waitqueue.Waiter) string {
 
 // recordReplacement records that a newer request has taken the place of w.
 func (s *txState) recordReplacement(f lease.Facts, w, by waitqueue.Waiter) {
-	shared := slices.IndexFunc(w.Asks, func(a waitqueue.Ask) bool { return slices.Contains(by.Scopes(), a.Scope) })
+	shared := slices.IndexFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool { return slices.Contains(by.Scopes(), a.Scope) })
 	r := refusal.Record{
 		Job:    refusal.Requester(w),
 		Scopes: w.Scopes(),
-		Scope:  w.Asks[shared].Scope,
+		Scope:  w.ScopeRequests[shared].Scope,
 		At:     f.Stamp(),
 		Reason: lease.ReplacedByNewer,
 	}
@@ -108,7 +108,7 @@ func (s *txState) recordRefusal(f lease.Facts, w waitqueue.Waiter, why lease.Rea
 	if r.Queued > 0 && s.isQueued(w.ID) {
 		r.Queued--
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		before := refusal.Before(s.waitersFor([]scope.Scope{a.Scope}), a.Scope, w)
 		for _, other := range before[:min(len(before), store.Heads)] {
 			if !slices.ContainsFunc(r.Ahead, func(known waitqueue.Waiter) bool { return known.ID == other.ID }) {
@@ -118,7 +118,7 @@ func (s *txState) recordRefusal(f lease.Facts, w waitqueue.Waiter, why lease.Rea
 	}
 	if why == lease.Deadlock {
 		r.Ring = s.deadlockCandidates()
-		r.Kin = s.lineageLeases()
+		r.LineageLeases = s.lineageLeases()
 	}
 	s.refused = append(s.refused, r)
 }
@@ -131,7 +131,7 @@ func (s *txState) isQueued(id string) bool {
 
 func (s *txState) leasesByRequestedScope(w waitqueue.Waiter) map[scope.Scope][]lease.Lease {
 	held := map[scope.Scope][]lease.Lease{}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if _, locked := s.loaded.Scopes[s.scopeID(a.Scope)]; locked {
 			held[a.Scope] = s.leasesOf(s.scopeID(a.Scope))
 		}
@@ -142,10 +142,10 @@ func (s *txState) leasesByRequestedScope(w waitqueue.Waiter) map[scope.Scope][]l
 // findBlockingScope returns the scope that keeps w from running: one that refuses it, else one that is
 // held, else one that others wait for. It changes nothing.
 func (s *txState) findBlockingScope(f lease.Facts, w waitqueue.Waiter) scope.Scope {
-	if len(w.Asks) == 1 {
-		return w.Asks[0].Scope
+	if len(w.ScopeRequests) == 1 {
+		return w.ScopeRequests[0].Scope
 	}
-	weight := func(a waitqueue.Ask) int {
+	weight := func(a waitqueue.ScopeRequest) int {
 		c := s.buildCase(Action{Scope: a.Scope, Session: w.Session})
 		answer, ok := f.Admit(s.policyOf(a.Scope), c, w.Request(a))
 		switch {
@@ -156,5 +156,5 @@ func (s *txState) findBlockingScope(f lease.Facts, w waitqueue.Waiter) scope.Sco
 		}
 		return c.Scope.Queued
 	}
-	return slices.MaxFunc(w.Asks, func(a, b waitqueue.Ask) int { return cmp.Compare(weight(a), weight(b)) }).Scope
+	return slices.MaxFunc(w.ScopeRequests, func(a, b waitqueue.ScopeRequest) int { return cmp.Compare(weight(a), weight(b)) }).Scope
 }

@@ -30,7 +30,7 @@ func Reserve(s scope.Scope, r lease.ReserveRequest) Action {
 }
 
 // Prolong moves the end of a reservation on s, or of a freeze when s is zero.
-func Prolong(s scope.Scope, r lease.PromiseRequest) Action {
+func Prolong(s scope.Scope, r lease.ReservationRequest) Action {
 	return Action{
 		Verb:            VerbProlong,
 		Scope:           s,
@@ -44,7 +44,7 @@ func Prolong(s scope.Scope, r lease.PromiseRequest) Action {
 
 // Unreserve cancels a reservation on s, or lifts a drain of s, or a freeze
 // when s is zero.
-func Unreserve(s scope.Scope, r lease.PromiseRequest) Action {
+func Unreserve(s scope.Scope, r lease.ReservationRequest) Action {
 	return Action{
 		Verb:            VerbUnreserve,
 		Scope:           s,
@@ -69,7 +69,7 @@ func SettleFreeze(id string) Action {
 }
 
 // Unpack stores a part of the handover state of a domain: about s, or about freezes when s is zero.
-func Unpack(s scope.Scope, p lease.Parcel) Action {
+func Unpack(s scope.Scope, p lease.HandoverState) Action {
 	a := Action{
 		Verb:            VerbSettle,
 		Scope:           s,
@@ -107,7 +107,7 @@ func (d Decider) MaxLeaseHorizon(scopes []scope.Scope) time.Duration {
 
 // reservationsOf lists the reservations on the action's scope, or the freeze that it names.
 func (s *txState) reservationsOf(a Action) []reservation.Reservation {
-	here := s.loaded.Promises[s.scopeID(a.Scope)]
+	here := s.loaded.Reservations[s.scopeID(a.Scope)]
 	if len(here) == 0 && len(s.reservations.order) == 0 && a.freeze == "" {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (s *txState) reservationsOf(a Action) []reservation.Reservation {
 
 // isDrainedOrFrozen reports whether a drain, or a freeze that the request does not override,
 // closes the scope to it.
-func (s *txState) isDrainedOrFrozen(f lease.Facts, a waitqueue.Ask) bool {
+func (s *txState) isDrainedOrFrozen(f lease.Facts, a waitqueue.ScopeRequest) bool {
 	return slices.ContainsFunc(s.reservationsOf(Action{Scope: a.Scope}), func(r reservation.Reservation) bool {
 		overridden := r.Kind == reservation.Freeze && a.Override != ""
 		return r.Kind != reservation.Units && !overridden && f.IsInForce(r)
@@ -156,5 +156,5 @@ func (s *txState) nextReservationChange(f lease.Facts, sc scope.Scope) time.Time
 	if len(reservations) == 0 {
 		return time.Time{}
 	}
-	return f.NextReservationChange(s.policyOf(sc), lease.Case{Scope: s.scopeRecord(sc), Promises: reservations})
+	return f.NextReservationChange(s.policyOf(sc), lease.Case{Scope: s.scopeRecord(sc), Reservations: reservations})
 }

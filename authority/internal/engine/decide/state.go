@@ -187,7 +187,7 @@ func (s *txState) buildCase(a Action) lease.Case {
 	if a.Node != "" {
 		s.addOpenSessions(a.Node, c.Sessions)
 	}
-	c.Promises = s.reservationsOf(a)
+	c.Reservations = s.reservationsOf(a)
 	if !a.Scope.IsZero() {
 		c.Scope = s.scopeRecord(a.Scope)
 		c.Leases = s.leasesOf(s.scopeID(a.Scope))
@@ -232,7 +232,7 @@ func (s *txState) applyChange(a Action, ch lease.Change, after lease.Case) {
 	for _, e := range ch.Evidence {
 		s.evidence.put(e.Effect.ID, e)
 	}
-	for _, r := range ch.Promises {
+	for _, r := range ch.Reservations {
 		s.reservations.put(r.ID, r)
 	}
 	s.storeLeases(a.Scope, ch, after)
@@ -262,14 +262,14 @@ func (s *txState) findUnlockedChange() (scope.Scope, bool) {
 // collectChanges returns one row for each key.
 func (s *txState) collectChanges() store.Changes {
 	return store.Changes{
-		Scopes:   s.scopes.all(),
-		Leases:   s.leases.all(),
-		Sessions: s.sessions.all(),
-		Audit:    slices.Clone(s.audit),
-		Results:  map[int][]byte{},
-		Evidence: s.evidence.all(),
-		Waiters:  s.queues.changed.all(),
-		Promises: s.reservations.all(),
-		Keys:     s.keys.all(),
+		Scopes:       s.scopes.all(),
+		Leases:       s.leases.all(),
+		Sessions:     s.sessions.all(),
+		Audit:        slices.Clone(s.audit),
+		Results:      map[int][]byte{},
+		Evidence:     s.evidence.all(),
+		Waiters:      s.queues.changed.all(),
+		Reservations: s.reservations.all(),
+		Keys:         s.keys.all(),
 	}
 }

@@ -12,7 +12,7 @@ import (
 // This file keeps a change of the configuration from changing what a lease stands for.
 
 // admitUnderTerms is Admit, and also protects the leases that were granted under another configuration.
-func (s *txState) admitUnderTerms(f lease.Facts, c lease.Case, w waitqueue.Waiter, a waitqueue.Ask) (lease.Answer, bool) {
+func (s *txState) admitUnderTerms(f lease.Facts, c lease.Case, w waitqueue.Waiter, a waitqueue.ScopeRequest) (lease.Answer, bool) {
 	if refused := s.devices.checkStillListed(w, a.Scope); refused != nil {
 		return *refused, false
 	}
@@ -39,7 +39,7 @@ const markParallel lease.Mark = "parallel"
 
 // findHolderWithLimit returns a job that keeps a request without units from running beside it. That job was
 // granted its units under a policy with a limit, and relies on it.
-func findHolderWithLimit(p lease.Policy, c lease.Case, a waitqueue.Ask) (lease.Lease, bool) {
+func findHolderWithLimit(p lease.Policy, c lease.Case, a waitqueue.ScopeRequest) (lease.Lease, bool) {
 	if p.Slots() > 0 && (a.Units > 0 || isParallelByRequest(p, a.Scope)) {
 		return lease.Lease{}, false
 	}

@@ -130,14 +130,14 @@ func findOption(words []string, name, otherwise string) string {
 
 func (s *transcript) submitRun(name string, rest []string) string {
 	s.openSessions(name)
-	var wanted []waitqueue.Ask
+	var wanted []waitqueue.ScopeRequest
 	mode := lease.Mode(findOption(rest, "mode", string(lease.ModeQueue)))
 	for _, sc := range strings.Split(rest[0], "+") {
 		units := 1
 		if mode == lease.ModeAllowParallel {
 			units = 0
 		}
-		wanted = append(wanted, waitqueue.Ask{Scope: s.scopes[sc], Units: units})
+		wanted = append(wanted, waitqueue.ScopeRequest{Scope: s.scopes[sc], Units: units})
 	}
 	wait, _ := time.ParseDuration(findOption(rest, "wait", "1h"))
 	operation := lease.Operation(findOption(rest, "operation", "deploy"))

@@ -43,7 +43,7 @@ func (s *txState) checkOwnedHere(f lease.Facts, w waitqueue.Waiter) *lease.Answe
 	if w.AsksForDevices() {
 		return s.devices.checkDevicesHere(f, w)
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if refused := f.CheckOwnedHere(a.Scope); refused != nil {
 			return refused
 		}
@@ -115,7 +115,7 @@ func (s *txState) checkPartlyLocked(f lease.Facts, w waitqueue.Waiter) waitqueue
 // keepQueueDueTimes keeps the times at which the queues of w are due. Without all locks, this
 // transaction cannot tell whether they are still needed.
 func (s *txState) keepQueueDueTimes(f lease.Facts, w waitqueue.Waiter) {
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if at := s.loaded.Scopes[s.scopeID(a.Scope)].DueAt; at.After(f.Now) {
 			s.scheduleQueueCheck(a.Scope, at)
 		}
@@ -124,7 +124,7 @@ func (s *txState) keepQueueDueTimes(f lease.Facts, w waitqueue.Waiter) {
 
 // isStillParked reports whether the locked scopes give no reason to unpark w.
 func (s *txState) isStillParked(f lease.Facts, w waitqueue.Waiter) bool {
-	at := slices.IndexFunc(w.Asks, func(a waitqueue.Ask) bool { return a.Scope == w.ParkedBy })
+	at := slices.IndexFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool { return a.Scope == w.ParkedBy })
 	if _, locked := s.loaded.Scopes[s.scopeID(w.ParkedBy)]; !locked || at < 0 {
 		return true
 	}
@@ -135,14 +135,14 @@ func (s *txState) isStillParked(f lease.Facts, w waitqueue.Waiter) bool {
 	if w.ParkedFor == lease.ScopeKept {
 		return slices.ContainsFunc(settled.Leases, w.IsParkedByKeep)
 	}
-	answer, ok := f.Admit(s.policyOf(w.ParkedBy), settled, w.Request(w.Asks[at]))
+	answer, ok := f.Admit(s.policyOf(w.ParkedBy), settled, w.Request(w.ScopeRequests[at]))
 	return !ok && answer.Closed()
 }
 
 // isAnyLockedScopeBusy reports whether w has to wait for what was locked, whatever becomes
 // of the rest.
 func (s *txState) isAnyLockedScopeBusy(f lease.Facts, w waitqueue.Waiter) bool {
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		if _, ok := s.loaded.Scopes[s.scopeID(a.Scope)]; !ok {
 			continue
 		}
@@ -178,7 +178,7 @@ func (s *txState) findInheritedScope(w waitqueue.Waiter) (scope.Scope, string) {
 	if !w.Heir {
 		return scope.Scope{}, ""
 	}
-	for _, a := range w.Asks {
+	for _, a := range w.ScopeRequests {
 		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			if l.Lineage != "" && l.Lineage == w.Lineage && !l.IsKeep() {
 				return a.Scope, fmt.Sprintf("waits until %s of the same lineage releases %s or hands it over", l.Holder, a.Scope)
@@ -226,14 +226,14 @@ func (s *txState) preferPause(f lease.Facts, w waitqueue.Waiter, a lease.Answer)
 }
 
 // asksThatCouldServe returns the asks of w, or one for each locked device that it could use.
-func (s *txState) asksThatCouldServe(w waitqueue.Waiter) []waitqueue.Ask {
+func (s *txState) asksThatCouldServe(w waitqueue.Waiter) []waitqueue.ScopeRequest {
 	if !w.AsksForDevices() {
-		return w.Asks
+		return w.ScopeRequests
 	}
-	var asks []waitqueue.Ask
-	for _, d := range s.devices.byQueue[w.Asks[0].Scope] {
+	var asks []waitqueue.ScopeRequest
+	for _, d := range s.devices.byQueue[w.ScopeRequests[0].Scope] {
 		if d.FitsAnySelector(w) && s.devices.known.MayUse(w, d) {
-			asks = append(asks, waitqueue.Ask{Scope: d.Scope, Units: 1})
+			asks = append(asks, waitqueue.ScopeRequest{Scope: d.Scope, Units: 1})
 		}
 	}
 	return asks

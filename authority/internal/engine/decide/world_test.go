@@ -197,12 +197,12 @@ func (w *world) loadDeadlockCandidates(b store.Batch, l *store.Loaded) {
 	}
 	for _, h := range w.leases {
 		if h.State != lease.Ended && h.Lineage != "" {
-			l.Kin = append(l.Kin, h)
+			l.LineageLeases = append(l.LineageLeases, h)
 		}
 	}
 	for _, v := range w.waiters {
 		operationHolds := slices.ContainsFunc(lease.Wholes(v.Lineage), func(whole string) bool { return holds[whole] })
-		if v.State == waitqueue.Waiting && (len(v.Asks) > 1 || operationHolds) {
+		if v.State == waitqueue.Waiting && (len(v.ScopeRequests) > 1 || operationHolds) {
 			l.Ring = append(l.Ring, v)
 		}
 	}
@@ -240,21 +240,21 @@ func (w *world) waitersOf(sc scope.Scope) []waitqueue.Waiter {
 }
 
 // submitRequest submits a request of a session. change may modify it first, or be nil.
-func (w *world) submitRequest(session string, wait time.Duration, change func(*waitqueue.Waiter), scopes ...waitqueue.Ask) (string, lease.Answer) {
+func (w *world) submitRequest(session string, wait time.Duration, change func(*waitqueue.Waiter), scopes ...waitqueue.ScopeRequest) (string, lease.Answer) {
 	w.minted++
 	v := waitqueue.Waiter{
-		ID:      fmt.Sprintf("R%06d", w.minted),
-		Session: session,
-		Node:    "node-" + session,
-		Purpose: lease.Work,
-		Mode:    lease.ModeQueue,
-		Holder:  lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("run-%d", w.minted)},
-		Asks:    slices.Clone(scopes),
+		ID:            fmt.Sprintf("R%06d", w.minted),
+		Session:       session,
+		Node:          "node-" + session,
+		Purpose:       lease.Work,
+		Mode:          lease.ModeQueue,
+		Holder:        lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("run-%d", w.minted)},
+		ScopeRequests: slices.Clone(scopes),
 	}
-	for i := range v.Asks {
-		v.Asks[i].Lease = fmt.Sprintf("L%06d.%d", w.minted, i)
+	for i := range v.ScopeRequests {
+		v.ScopeRequests[i].Lease = fmt.Sprintf("L%06d.%d", w.minted, i)
 	}
-	slices.SortFunc(v.Asks, func(a, b waitqueue.Ask) int { return a.Scope.ID().Compare(b.Scope.ID()) })
+	slices.SortFunc(v.ScopeRequests, func(a, b waitqueue.ScopeRequest) int { return a.Scope.ID().Compare(b.Scope.ID()) })
 	if change != nil {
 		change(&v)
 	}
@@ -266,10 +266,10 @@ func (w *world) submitWaiting(session string, change func(*waitqueue.Waiter), sc
 	return w.submitRequest(session, time.Hour, change, askOneUnitEach(scopes...)...)
 }
 
-func askOneUnitEach(scopes ...scope.Scope) []waitqueue.Ask {
-	out := make([]waitqueue.Ask, len(scopes))
+func askOneUnitEach(scopes ...scope.Scope) []waitqueue.ScopeRequest {
+	out := make([]waitqueue.ScopeRequest, len(scopes))
 	for i, s := range scopes {
-		out[i] = waitqueue.Ask{Scope: s, Units: 1}
+		out[i] = waitqueue.ScopeRequest{Scope: s, Units: 1}
 	}
 	return out
 }

@@ -39,7 +39,7 @@ func TestAFileRemembersForOneAuthorityOnly(t *testing.T) {
 func TestAFileThatMissesAChangeIsRemoved(t *testing.T) {
 	t.Parallel()
 	f, s := savedFile(t)
-	s.CutAt = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC) // JSON has no form for it
+	s.DataLossAt = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC) // JSON has no form for it
 	require.ErrorContains(t, f.Save(s), f.Path)
 	require.NoFileExists(t, f.Path)
 }

@@ -58,7 +58,7 @@ func TestCheckIn_HasOptionsInItsTrailer(t *testing.T) {
 
 func TestCheckIn_HasSelectorsInItsTrailer(t *testing.T) {
 	t.Parallel()
-	asks := []waitqueue.DeviceAsk{waitqueue.NewDeviceAsk("model=a", "L1"), waitqueue.NewDeviceAsk("!flaky", "L2")}
+	asks := []waitqueue.DeviceRequest{waitqueue.NewDeviceRequest("model=a", "L1"), waitqueue.NewDeviceRequest("!flaky", "L2")}
 	text, trailer := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: []waitqueue.Waiter{{ID: "W1", Devices: asks}}}}}})
 	require.NotContains(t, text, `"selector"`)
 	require.Equal(t, []string{"[]", "[]", `{"selectors":{"L2":"!flaky"}}`}, trailer)

@@ -44,7 +44,7 @@ func (c *Commit) countRows() int {
 	}
 	ch := &c.Changes
 	return 1 + len(c.Commands) + len(ch.Scopes) + len(ch.Leases) + len(ch.Sessions) +
-		len(ch.Audit) + len(ch.Evidence) + len(ch.Promises) + len(ch.Waiters) + len(ch.Keys)
+		len(ch.Audit) + len(ch.Evidence) + len(ch.Reservations) + len(ch.Waiters) + len(ch.Keys)
 }
 
 // Log is what a replica has committed, and has sent to nodes, in one generation. The zero value is empty.

@@ -120,15 +120,15 @@ func (p *Replay) Decide(l store.Loaded) (store.Changes, error) {
 			p.roster.Registered.Timeline, p.roster.Identity.Timeline, len(p.lost), commits),
 	})
 	return store.Changes{
-		Scopes:   s.scopes.rows,
-		Leases:   s.leases.rows,
-		Sessions: s.sessions.rows,
-		Audit:    s.audit,
-		Results:  s.results,
-		Evidence: s.evidence.rows,
-		Promises: s.reservations.rows,
-		Waiters:  s.waiters.rows,
-		Keys:     s.keys.rows,
+		Scopes:       s.scopes.rows,
+		Leases:       s.leases.rows,
+		Sessions:     s.sessions.rows,
+		Audit:        s.audit,
+		Results:      s.results,
+		Evidence:     s.evidence.rows,
+		Reservations: s.reservations.rows,
+		Waiters:      s.waiters.rows,
+		Keys:         s.keys.rows,
 	}, nil
 }
 
@@ -211,7 +211,7 @@ func (s *replayState) applyCommit(c *Commit) {
 	ch := &c.Changes
 	s.scopes.putAll(ch.Scopes, func(r lease.Record) scope.Scope { return r.Scope })
 	s.sessions.putAll(ch.Sessions, func(v lease.Session) string { return v.ID })
-	s.reservations.putAll(ch.Promises, func(r reservation.Reservation) string { return r.ID })
+	s.reservations.putAll(ch.Reservations, func(r reservation.Reservation) string { return r.ID })
 	s.waiters.putAll(ch.Waiters, func(w waitqueue.Waiter) string { return w.ID })
 	s.keys.putAll(ch.Keys, func(k idempotency.Record) idempotency.Name { return k.Name })
 	for _, l := range ch.Leases {

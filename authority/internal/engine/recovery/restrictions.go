@@ -40,7 +40,7 @@ func keepRestrictions(commits []Commit) (kept []Commit) {
 		ch := &commits[i].Changes
 		learned := known.Learn(restriction.RowsAfter(*ch))
 		if len(learned) > 0 {
-			needed := store.Changes{Scopes: ch.Scopes, Leases: ch.Leases, Promises: ch.Promises, Audit: ch.Audit}
+			needed := store.Changes{Scopes: ch.Scopes, Leases: ch.Leases, Reservations: ch.Reservations, Audit: ch.Audit}
 			kept = append(kept, Commit{At: commits[i].At, Changes: needed})
 		}
 	}

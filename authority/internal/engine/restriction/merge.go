@@ -63,8 +63,8 @@ func (m Merger) newAuditLines(action string, e epoch.Epoch, reason string) []lea
 
 // mergeClosure orders by id: an end is final, and otherwise the later expiry counts.
 func (m Merger) mergeClosure(r reservation.Reservation, stored *reservation.Reservation) lease.Change {
-	if i := slices.IndexFunc(m.Case.Promises, func(p reservation.Reservation) bool { return p.ID == r.ID }); i >= 0 {
-		stored = &m.Case.Promises[i]
+	if i := slices.IndexFunc(m.Case.Reservations, func(p reservation.Reservation) bool { return p.ID == r.ID }); i >= 0 {
+		stored = &m.Case.Reservations[i]
 	}
 	r = m.Facts.ToStore(r)
 	switch {
@@ -75,7 +75,7 @@ func (m Merger) mergeClosure(r reservation.Reservation, stored *reservation.Rese
 	}
 	lines := m.newAuditLines(chooseAction(r.State.Alive()), m.Case.Scope.Epoch, r.String())
 	lines[0].Scope = r.On
-	return lease.Change{Promises: []reservation.Reservation{r}, Audit: lines}
+	return lease.Change{Reservations: []reservation.Reservation{r}, Audit: lines}
 }
 
 func (m Merger) mergeOrdinal(known lease.OrdinalState) lease.Change {

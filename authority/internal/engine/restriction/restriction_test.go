@@ -66,7 +66,7 @@ func (db *database) mergeFacts(facts ...restriction.Fact) *database {
 
 func (db *database) hasRestriction() bool {
 	isAlive := func(r reservation.Reservation) bool { return r.State.Alive() }
-	isFrozen := slices.ContainsFunc(db.Promises, isAlive)
+	isFrozen := slices.ContainsFunc(db.Reservations, isAlive)
 	isClosed := len(db.Unsettled) > 0 || db.Scope.State == lease.Quarantined
 	return isFrozen || isClosed || db.Scope.Ordinal == 1000
 }
@@ -166,9 +166,9 @@ func TestMerge_AFreezeKeepsItsLaterEnd(t *testing.T) {
 	t.Parallel()
 	short, long := newFreeze(reservation.Active, atMinute(20)), newFreeze(reservation.Active, atMinute(50))
 	for _, order := range [][]restriction.Fact{{{Closure: &short}, {Closure: &long}}, {{Closure: &long}, {Closure: &short}}} {
-		require.Equal(t, []reservation.Reservation{long}, newDatabase().mergeFacts(order...).Promises)
+		require.Equal(t, []reservation.Reservation{long}, newDatabase().mergeFacts(order...).Reservations)
 	}
-	require.Empty(t, newDatabase().mergeFacts(restriction.Fact{Closure: new(newFreeze(reservation.Active, atMinute(5)))}).Promises)
+	require.Empty(t, newDatabase().mergeFacts(restriction.Fact{Closure: new(newFreeze(reservation.Active, atMinute(5)))}).Reservations)
 }
 
 func TestFact_NeedsANewIDIfItsRowCannotTakeIt(t *testing.T) {

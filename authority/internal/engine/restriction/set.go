@@ -154,7 +154,7 @@ func RowsBefore(l store.Loaded) (rows Rows) {
 
 // RowsAfter returns the rows that a transaction has written.
 func RowsAfter(ch store.Changes) Rows {
-	return Rows{Closures: ch.Promises, Scopes: ch.Scopes, Leases: ch.Leases}
+	return Rows{Closures: ch.Reservations, Scopes: ch.Scopes, Leases: ch.Leases}
 }
 
 // Learn stores the facts that the rows add to the set, and returns them.

@@ -156,7 +156,7 @@ func (w Watch) Pause(at boottime.Instant) lease.Pause {
 	if !w.seen {
 		return lease.Pause{Whole: true}
 	}
-	pause := lease.Pause{Elapsed: max(at.Sub(w.pausedAt), 0), Whole: w.dataLost, Cut: max(at.Sub(w.dataLostAt), 0), Longest: w.longest}
+	pause := lease.Pause{Elapsed: max(at.Sub(w.pausedAt), 0), Whole: w.dataLost, SinceDataLoss: max(at.Sub(w.dataLostAt), 0), Longest: w.longest}
 	pause.ReplicaStartedAt = w.Now(w.startedAt)
 	return pause
 }

@@ -146,7 +146,7 @@ func TestFC98_HistoryCutPausesForTheLongestTTL(t *testing.T) {
 	w, cause := w.Observe(readingAt(20*time.Second, time.Hour))
 	require.Equal(t, storeclock.Stepped, cause)
 	pause := w.Pause(boottime.Instant(30 * time.Second))
-	require.Equal(t, lease.Pause{Elapsed: 10 * time.Second, Whole: true, Cut: 28 * time.Second, ReplicaStartedAt: pause.ReplicaStartedAt}, pause,
+	require.Equal(t, lease.Pause{Elapsed: 10 * time.Second, Whole: true, SinceDataLoss: 28 * time.Second, ReplicaStartedAt: pause.ReplicaStartedAt}, pause,
 		"a step neither shortens a whole pause nor begins it anew")
 }
 

@@ -48,8 +48,8 @@ type Report struct {
 	Tenants []string // of the node
 	// Complete: the node knows of every effect since its first lease, and Effects has all that were asked for.
 	Complete bool
-	// IsCut says that another replica has left out the older effects.
-	IsCut bool `json:"IsCut"`
+	// IsTruncated says that another replica has left out the older effects.
+	IsTruncated bool `json:"IsCut"`
 }
 
 // Hold is a sidecar's view of one lease.

@@ -65,7 +65,7 @@ func (r Rules) MaySetAside(inv *Inventory, first, w waitqueue.Waiter) bool {
 	if !first.AsksForSeveralDevices() || first.Parked != "" || w.Nested {
 		return false
 	}
-	return slices.ContainsFunc(inv.Pool(w.Asks[0].Scope), func(d *Device) bool { return r.CouldServe(d, w) && r.CouldServe(d, first) })
+	return slices.ContainsFunc(inv.Pool(w.ScopeRequests[0].Scope), func(d *Device) bool { return r.CouldServe(d, w) && r.CouldServe(d, first) })
 }
 
 // ExplainShortage appends to detail, for each device that w lacks, when the loan ahead of it ends and which other
@@ -88,7 +88,7 @@ func (a *Availability) ExplainShortage(rules Rules, w waitqueue.Waiter, detail s
 
 // listLacking returns the selectors for which w lacks a device.
 func (a *Availability) listLacking(rules Rules, w waitqueue.Waiter) []device.Selector {
-	idle := NewOffer(a.idle[w.Asks[0].Scope])
+	idle := NewOffer(a.idle[w.ScopeRequests[0].Scope])
 	choice := Match(w.Devices, idle, func(d *Device) bool { return rules.MayUse(w, d) && a.isFreeFor(w, d) })
 	if choice.IsComplete() { // some of them have been taken since the scan
 		clear(choice)
@@ -105,7 +105,7 @@ func (a *Availability) isFreeFor(w waitqueue.Waiter, d *Device) bool {
 // that one may be free much sooner.
 func (a *Availability) describeNextEnd(rules Rules, w waitqueue.Waiter, wanted device.Selector) string {
 	var first Occupancy
-	for d := range a.inventory.OfferPool(w.Asks[0].Scope)(wanted) {
+	for d := range a.inventory.OfferPool(w.ScopeRequests[0].Scope)(wanted) {
 		occupancy, isInService := a.occupancies[d]
 		if !isInService || a.isFreeFor(w, d) || !rules.MayUse(w, d) {
 			continue
@@ -126,7 +126,7 @@ func (a *Availability) describeNextEnd(rules Rules, w waitqueue.Waiter, wanted d
 // describeOtherHosts names the nodes of the free devices that the node of w cannot reach, or returns "".
 func (a *Availability) describeOtherHosts(w waitqueue.Waiter, wanted device.Selector) string {
 	var hosts []string
-	for _, d := range a.idle[w.Asks[0].Scope] {
+	for _, d := range a.idle[w.ScopeRequests[0].Scope] {
 		isElsewhere := !d.isReachable(w.Node)
 		if isElsewhere && wanted.Matches(d.Labels) && a.isFreeFor(w, d) {
 			hosts = append(hosts, d.Nodes...)

@@ -28,10 +28,10 @@ func TestExplainShortage_NamesOtherHostsAndTheEndOfALoan(t *testing.T) {
 		MayAcquire: func(string, scope.Scope) error { return nil },
 	}
 	w := waitqueue.Waiter{
-		ID:      "job",
-		Node:    "lab-1",
-		Asks:    []waitqueue.Ask{{Scope: inv.QueueOf(devices[0])}},
-		Devices: []waitqueue.DeviceAsk{{Labels: "model=imx8"}},
+		ID:            "job",
+		Node:          "lab-1",
+		ScopeRequests: []waitqueue.ScopeRequest{{Scope: inv.QueueOf(devices[0])}},
+		Devices:       []waitqueue.DeviceRequest{{Labels: "model=imx8"}},
 	}
 	describe := func(uses ...inventory.Occupancy) string {
 		for i := range uses {

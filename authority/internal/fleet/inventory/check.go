@@ -51,12 +51,12 @@ func (r Rules) MayUse(w waitqueue.Waiter, d *Device) bool {
 
 // CheckSatisfiable fails if w could not be granted even when all devices are free.
 func (r Rules) CheckSatisfiable(inv *Inventory, w waitqueue.Waiter) error {
-	pool := inv.Pool(w.Asks[0].Scope)
+	pool := inv.Pool(w.ScopeRequests[0].Scope)
 	if len(pool) == 0 {
-		return fmt.Errorf("tenant %s has no devices; list them under `devices` in the configuration of the authority", w.Asks[0].Scope.Tenant())
+		return fmt.Errorf("tenant %s has no devices; list them under `devices` in the configuration of the authority", w.ScopeRequests[0].Scope.Tenant())
 	}
 	var unusable error
-	choice := Match(w.Devices, inv.OfferPool(w.Asks[0].Scope), func(d *Device) bool {
+	choice := Match(w.Devices, inv.OfferPool(w.ScopeRequests[0].Scope), func(d *Device) bool {
 		if unusable != nil {
 			return r.MayUse(w, d)
 		}
@@ -118,7 +118,7 @@ func joinDistinct(words []string) string {
 // FindBlockingDevice returns the function that waitqueue.FindDeadlock needs.
 func (r Rules) FindBlockingDevice(inv *Inventory) waitqueue.BlockingDeviceFunc {
 	return func(w waitqueue.Waiter, isTaken func(scope.Scope) bool) (blocking scope.Scope) {
-		choice := Match(w.Devices, inv.OfferPool(w.Asks[0].Scope), func(d *Device) bool {
+		choice := Match(w.Devices, inv.OfferPool(w.ScopeRequests[0].Scope), func(d *Device) bool {
 			if !r.MayUse(w, d) {
 				return false
 			}
@@ -138,7 +138,7 @@ func (r Rules) FindBlockingDevice(inv *Inventory) waitqueue.BlockingDeviceFunc {
 // device that matches one of its selectors.
 func (inv *Inventory) ListAwaitedScopes(w waitqueue.Waiter) []scope.Scope {
 	out := w.Scopes()
-	for _, d := range inv.Pool(w.Asks[0].Scope) {
+	for _, d := range inv.Pool(w.ScopeRequests[0].Scope) {
 		if d.FitsAnySelector(w) {
 			out = append(out, d.Scope)
 		}

@@ -21,7 +21,7 @@ func (inv *Inventory) ListDemands(requests ...waitqueue.Waiter) []Demand {
 	seen := map[Demand]bool{}
 	for _, w := range requests {
 		for _, ask := range w.Devices {
-			demand := Demand{Queue: w.Asks[0].Scope, Selector: ask.Wanted()}
+			demand := Demand{Queue: w.ScopeRequests[0].Scope, Selector: ask.Wanted()}
 			if inv != nil && inv.limitsNodes[demand.Queue] {
 				demand.Node = w.Node
 			}

@@ -42,7 +42,7 @@ func (d *Device) isReachable(node string) bool {
 
 // FitsAnySelector reports whether d matches a selector of w.
 func (d *Device) FitsAnySelector(w waitqueue.Waiter) bool {
-	return slices.ContainsFunc(w.Devices, func(a waitqueue.DeviceAsk) bool { return a.Wanted().Matches(d.Labels) })
+	return slices.ContainsFunc(w.Devices, func(a waitqueue.DeviceRequest) bool { return a.Wanted().Matches(d.Labels) })
 }
 
 // Inventory is the devices of one configuration. It never changes. A nil Inventory has none.

@@ -17,15 +17,15 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-func selectors(all ...device.Labels) (out []waitqueue.DeviceAsk) {
+func selectors(all ...device.Labels) (out []waitqueue.DeviceRequest) {
 	for _, l := range all {
-		out = append(out, waitqueue.DeviceAsk{Labels: l})
+		out = append(out, waitqueue.DeviceRequest{Labels: l})
 	}
 	return out
 }
 
 // hasChoice tries every choice.
-func hasChoice(wanted []waitqueue.DeviceAsk, devices []*inventory.Device) bool {
+func hasChoice(wanted []waitqueue.DeviceRequest, devices []*inventory.Device) bool {
 	for i, d := range devices {
 		if len(wanted) > 0 && d.Labels.Contains(wanted[0].Labels) && hasChoice(wanted[1:], slices.Delete(slices.Clone(devices), i, i+1)) {
 			return true
@@ -71,7 +71,7 @@ func TestARequestThatNoDeviceFitsNamesWhatExists(t *testing.T) {
 	check := func(tenant string, wanted ...device.Labels) error {
 		queue, err := device.Queue(tenant)
 		require.NoError(t, err)
-		return rules.CheckSatisfiable(inventory.New(devices), waitqueue.Waiter{Node: "lab-1", Asks: []waitqueue.Ask{{Scope: queue}}, Devices: selectors(wanted...)})
+		return rules.CheckSatisfiable(inventory.New(devices), waitqueue.Waiter{Node: "lab-1", ScopeRequests: []waitqueue.ScopeRequest{{Scope: queue}}, Devices: selectors(wanted...)})
 	}
 	require.NoError(t, check("acme", "model=pixel8"))
 	require.EqualError(t, check("acme", "model=pixel9"), "no device has model=pixel9; there are devices with: model=confined, model=denied, model=pixel7, model=pixel8")

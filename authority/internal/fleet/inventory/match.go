@@ -32,7 +32,7 @@ func NewOffer(devices []*Device) Offer {
 
 // Match gives different devices to as many selectors as possible. It prefers the devices that come
 // first in offered, and calls usable only for those that match.
-func Match(selectors []waitqueue.DeviceAsk, offered Offer, usable func(*Device) bool) Choice {
+func Match(selectors []waitqueue.DeviceRequest, offered Offer, usable func(*Device) bool) Choice {
 	m := matcher{selectors: selectors, offered: offered, usable: usable, chosen: make(Choice, len(selectors))}
 	for i := range selectors {
 		m.findDeviceFor(i, make([]bool, len(selectors)))
@@ -41,7 +41,7 @@ func Match(selectors []waitqueue.DeviceAsk, offered Offer, usable func(*Device) 
 }
 
 type matcher struct {
-	selectors []waitqueue.DeviceAsk
+	selectors []waitqueue.DeviceRequest
 	offered   Offer
 	usable    func(*Device) bool
 	chosen    Choice

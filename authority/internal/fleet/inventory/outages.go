@@ -34,7 +34,7 @@ func (o Outages) ExplainWait(inv *Inventory, rules Rules, w waitqueue.Waiter) wa
 	}
 	selectors := strings.Join(slices.Compact(w.Selectors()), " or with ")
 	detail := fmt.Sprintf("too few devices with %s are in service; %s: %s", selectors, missing.Scope, o[missing.Scope])
-	return w.ParkClosed(w.Asks[0].Scope, lease.ScopeCleaning, detail)
+	return w.ParkClosed(w.ScopeRequests[0].Scope, lease.ScopeCleaning, detail)
 }
 
 // CouldServe reports whether w waits by labels, and could get d.
@@ -44,7 +44,7 @@ func (r Rules) CouldServe(d *Device, w waitqueue.Waiter) bool {
 
 // findMissingDevice returns a device with an outage, if the others are too few for w.
 func (o Outages) findMissingDevice(inv *Inventory, rules Rules, w waitqueue.Waiter) (missing *Device) {
-	choice := Match(w.Devices, inv.OfferPool(w.Asks[0].Scope), func(d *Device) bool {
+	choice := Match(w.Devices, inv.OfferPool(w.ScopeRequests[0].Scope), func(d *Device) bool {
 		if !rules.MayUse(w, d) {
 			return false
 		}

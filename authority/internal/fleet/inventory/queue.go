@@ -132,7 +132,7 @@ func (l *Line) canStartNext(w waitqueue.Waiter, free Choice, lacking []device.Se
 	if !mayBeAwaited && !slices.ContainsFunc(lacking, isNewClaim) { // it is behind its like, which saves the search
 		return false
 	}
-	choice := Match(w.Devices, l.inventory.OfferPool(w.Asks[0].Scope), func(d *Device) bool {
+	choice := Match(w.Devices, l.inventory.OfferPool(w.ScopeRequests[0].Scope), func(d *Device) bool {
 		if slices.Contains(free, d) {
 			return true
 		}
@@ -158,7 +158,7 @@ func (l *Line) isCovered(d *Device, claims []claim) bool {
 
 // listLacking returns the selectors for which one more device would enlarge a maximum matching. These are
 // the selectors without a device, and those whose device a lacking selector could take over.
-func (c Choice) listLacking(asks []waitqueue.DeviceAsk) []device.Selector {
+func (c Choice) listLacking(asks []waitqueue.DeviceRequest) []device.Selector {
 	var lacking []device.Selector
 	for i, d := range c {
 		if d == nil {

@@ -254,7 +254,7 @@ func truncateEffects(reports []connections.Report) {
 	for i := range reports {
 		if report := &reports[i]; len(report.Effects) > share {
 			report.Effects = report.Effects[:share]
-			report.IsCut = true
+			report.IsTruncated = true
 			report.Complete = false
 		}
 	}

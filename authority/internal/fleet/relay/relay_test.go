@@ -182,9 +182,9 @@ func TestInspect_CutsALargeResponse(t *testing.T) {
 		quiet := connect(b, "quiet", sidecar{effects: newEffects(t, 1)})
 		result, _ := inspect(a, 0, busy, quiet)
 		require.Len(t, result.Reports[0].Effects, maxEffects/2)
-		require.True(t, result.Reports[0].IsCut)
+		require.True(t, result.Reports[0].IsTruncated)
 		require.Len(t, result.Reports[1].Effects, 1)
-		require.False(t, result.Reports[1].IsCut)
+		require.False(t, result.Reports[1].IsTruncated)
 	})
 }
 

@@ -28,7 +28,7 @@ func (l *Log) Count(ctx context.Context, f store.AuditFilter, most int) (int, er
 
 // admitSearch waits for a slot, unless an index has only the lines of f.
 func (l *Log) admitSearch(ctx context.Context, f store.AuditFilter) (release func(), _ error) {
-	if f.On != nil || f.OfPeople() {
+	if f.On != nil || f.IsOfOperators() {
 		return func() {}, nil
 	}
 	return acquireSlot(ctx, l.reads)

@@ -18,7 +18,7 @@ const minQueueGrowth = 10
 func checkOrphanedReservations(f *facts) verdict {
 	var v verdict
 	alive := 0
-	for _, r := range f.Promises {
+	for _, r := range f.Reservations {
 		s, err := scope.Parse(r.On)
 		r = r.At(f.Now)
 		if err != nil || r.Kind != reservation.Units || !r.State.Alive() {
@@ -43,7 +43,7 @@ func checkOrphanedWaiters(f *facts) verdict {
 	v := verdict{summary: queuesSummary(f)}
 	for _, w := range f.Waiters {
 		if why := orphanedWaiterReason(f, w); why != "" {
-			s := w.Asks[0].Scope
+			s := w.ScopeRequests[0].Scope
 			v.addFinding(Warning, "Request %s of %s still waits for %s, although %s.", w.ID, w.Holder, s, why).withScope(s).setAdvice(advice, restartCommand)
 		}
 	}
@@ -77,7 +77,7 @@ func isQueueStuck(f *facts, s scope.Scope, queue []*waitqueue.Waiter) bool {
 		return false
 	}
 	return !slices.ContainsFunc(queue, func(w *waitqueue.Waiter) bool {
-		return len(w.Asks) > 1 || w.Parked != "" || orphanedWaiterReason(f, *w) != ""
+		return len(w.ScopeRequests) > 1 || w.Parked != "" || orphanedWaiterReason(f, *w) != ""
 	})
 }
 

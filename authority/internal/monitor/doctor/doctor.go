@@ -121,7 +121,7 @@ func (d *Doctor) runInterval(records int) time.Duration {
 
 // Latest returns the latest report at once, with the findings that p may read. It fails if p
 // lacks the role to read.
-func (d *Doctor) Latest(p access.Person) (Report, error) {
+func (d *Doctor) Latest(p access.Operator) (Report, error) {
 	if err := p.May(access.Read); err != nil {
 		return Report{}, err
 	}
@@ -130,7 +130,7 @@ func (d *Doctor) Latest(p access.Person) (Report, error) {
 
 // Fresh is Latest, but first runs the checks unless another caller has just had them run. A run of the
 // timer is never reused, because it can be older than the caller's last change. Fresh blocks until that run has ended or ctx is done.
-func (d *Doctor) Fresh(ctx context.Context, p access.Person) (Report, error) {
+func (d *Doctor) Fresh(ctx context.Context, p access.Operator) (Report, error) {
 	if err := p.May(access.Read); err != nil {
 		return Report{}, err
 	}
@@ -185,7 +185,7 @@ func (d *Doctor) runChecks(ctx context.Context) {
 			Answers:    f.storeErr == nil,
 			AnsweredIn: f.storeLatency,
 			Generation: f.history.Generation,
-			CutAt:      f.CutAt,
+			DataLossAt: f.DataLossAt,
 			Pause:      f.history.Pause,
 			PauseCause: string(f.history.PauseCause),
 		},

@@ -72,7 +72,7 @@ func TestAHealthyAuthorityIsQuiet(t *testing.T) {
 		next.requireNoFindings()
 		require.Len(t, next.runChecks().Replicas, 1)
 
-		next.Register("node-b", "forgeyard-sidecar/v1.5.0") // a transaction, in which the engine reads its clock again
+		next.Register("node-b", "forgeyard-sidecar/v1.5.0")                                           // a transaction, in which the engine reads its clock again
 		next.doctor.core.Engine, next.doctor.carried.pause = longUp{next.Engine, next.engine}, span{} // and nothing changes after the pause
 		require.Equal(t, map[string]Severity{"unreconciled": Warning, "orphaned-waiters": Warning, "renewals": Warning}, failingChecks(next.runChecks()))
 	})
@@ -104,7 +104,7 @@ func TestTheDoctorAnswersWhenTheStoreDoesNot(t *testing.T) {
 		r := b.runChecks()
 		require.Equal(t, Critical, r.Checks[0].Severity)
 		require.Contains(t, r.Checks[0].Findings[0].Evidence, "The store does not respond. The error is")
-		some, err := b.doctor.Latest(access.Person{Roles: []access.Role{access.Read}, Tenants: []string{"acme"}})
+		some, err := b.doctor.Latest(access.Operator{Roles: []access.Role{access.Read}, Tenants: []string{"acme"}})
 		require.NoError(t, err)
 		require.Equal(t, "The store does not respond.", some.Checks[0].Findings[0].Evidence, "the error can name the database")
 		for _, c := range r.Checks[1:] {
@@ -134,19 +134,19 @@ func TestAPersonSeesOnlyWhatTheyRead(t *testing.T) {
 	require.Equal(t, []int{MaxFindings, 3}, []int{len(all.Findings), all.More})
 
 	read := []access.Role{access.Read}
-	seenBy := func(p access.Person) Report {
+	seenBy := func(p access.Operator) Report {
 		r, err := b.doctor.Latest(p)
 		require.NoError(t, err)
 		return r
 	}
-	some := seenBy(access.Person{Grants: []access.Grant{{Roles: read, Scopes: []string{staging}}}})
+	some := seenBy(access.Operator{Grants: []access.Grant{{Roles: read, Scopes: []string{staging}}}})
 	require.Equal(t, map[string]Severity{"unreconciled": Warning, "renewals": Warning}, failingChecks(some))
 	require.Equal(t, "Found 1 problem.", resultOf(some, "unreconciled").Summary)
 	require.Equal(t, "Found nothing in what you may read.", resultOf(some, "two-owners").Summary)
 	require.NotContains(t, fmt.Sprintf("%+v", some), "secret")
-	require.Contains(t, failingChecks(seenBy(access.Person{Roles: read, Tenants: []string{"acme"}})), "unknown-keys")
-	require.Equal(t, OK, seenBy(access.Person{Roles: read, Tenants: []string{"initech"}}).Severity)
-	_, err := b.doctor.Latest(access.Person{Roles: []access.Role{access.Acquire}, Tenants: []string{"acme"}})
+	require.Contains(t, failingChecks(seenBy(access.Operator{Roles: read, Tenants: []string{"acme"}})), "unknown-keys")
+	require.Equal(t, OK, seenBy(access.Operator{Roles: read, Tenants: []string{"initech"}}).Severity)
+	_, err := b.doctor.Latest(access.Operator{Roles: []access.Role{access.Acquire}, Tenants: []string{"acme"}})
 	require.ErrorIs(t, err, access.ErrDenied)
 
 	ops := b.get("/checks")

@@ -140,7 +140,7 @@ func (f *facts) judgeClosedScopes() map[scope.Scope]*operator.Closure {
 			Calls:        calls[r.Scope],
 			Pause:        f.history.Pause,
 			HasHook:      f.hasResetHook(r.Scope),
-			Reservations: f.Promises,
+			Reservations: f.Reservations,
 		}
 		if r.Forgotten {
 			closed.Silent = f.silentNodes[dataLossOf(r)]
@@ -242,7 +242,7 @@ func indexSurvey(s store.Survey) records {
 		r.unsettled[l.Scope] = append(r.unsettled[l.Scope], l)
 	}
 	for i, w := range s.Waiters {
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			r.queues[a.Scope] = append(r.queues[a.Scope], &s.Waiters[i])
 		}
 	}

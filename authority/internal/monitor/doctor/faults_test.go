@@ -179,7 +179,7 @@ func outcomeFaults() []fault {
 }
 
 func (b *bench) reserve(on string, units int) reservation.Reservation {
-	a, _, err := b.Operator.CreateReservation(b.t.Context(), replicatest.Admin(), operator.Promise{
+	a, _, err := b.Operator.CreateReservation(b.t.Context(), replicatest.Admin(), operator.ReservationRequest{
 		CommandID: ulid.Make().String(),
 		On:        on,
 		Units:     units,

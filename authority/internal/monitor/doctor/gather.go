@@ -204,7 +204,7 @@ func (d *Doctor) readRecords(ctx context.Context, f *facts) {
 		f.surveyed = max(f.surveyed, known)
 	}
 	d.carried.surveyed = f.surveyed
-	if max(len(s.Leases), len(s.Unsettled), len(s.Calls), len(s.Waiters), len(s.Promises), len(s.Sessions)) > maxRows {
+	if max(len(s.Leases), len(s.Unsettled), len(s.Calls), len(s.Waiters), len(s.Reservations), len(s.Sessions)) > maxRows {
 		f.recordsErr = fmt.Errorf("the store has more than %s of one kind that have not ended", formatCount(maxRows, "record"))
 	}
 	if f.recordsErr != nil {

@@ -65,9 +65,9 @@ func (g gauges) updateFromFacts(f *facts) {
 	leases := map[scope.Kind]int{}
 	oldest := map[scope.Kind]time.Duration{}
 	for _, w := range f.Waiters {
-		kind := w.Asks[0].Scope.Kind()
+		kind := w.ScopeRequests[0].Scope.Kind()
 		waiting[kind]++
-		if !operator.IsStandby(&w, f.held[w.Asks[0].Scope]) {
+		if !operator.IsStandby(&w, f.held[w.ScopeRequests[0].Scope]) {
 			oldest[kind] = max(oldest[kind], f.Now.Sub(w.EnqueuedAt))
 		}
 	}

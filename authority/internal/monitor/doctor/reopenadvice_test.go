@@ -27,7 +27,7 @@ func newClosedScopeFacts(t *testing.T, r lease.Record) *facts {
 func findingFor(t *testing.T, f *facts, role access.Role) Finding {
 	found := checkUnreconciled(f).findings
 	require.Len(t, found, 1)
-	return found[0].redactFor(readerForUser(access.Person{Name: "ann", Roles: []access.Role{access.Read, role}, Tenants: []string{"acme"}}))
+	return found[0].redactFor(readerForUser(access.Operator{Name: "ann", Roles: []access.Role{access.Read, role}, Tenants: []string{"acme"}}))
 }
 
 func TestUnreconciled_AdvisesReopenOnlyToAReaderWhoMayRunIt(t *testing.T) {

@@ -81,7 +81,7 @@ type StoreState struct {
 	Answers    bool          // it responded in this run
 	AnsweredIn time.Duration // a small read
 	Generation epoch.Generation
-	CutAt      time.Time     // the last failover or restore with data loss; zero: none
+	DataLossAt time.Time     // the last failover or restore with data loss; zero: none
 	Pause      time.Duration // what was left of the expiry pause; 0: none
 	PauseCause string        // start, stalled, parted (a clock jumped) or history-cut
 }
@@ -89,13 +89,13 @@ type StoreState struct {
 // reader is what somebody may read.
 type reader struct {
 	all     bool
-	user    access.Person
+	user    access.Operator
 	tenants []string // in which the user reads at least one scope
 }
 
 func unrestrictedReader() reader { return reader{all: true} }
 
-func readerForUser(p access.Person) reader {
+func readerForUser(p access.Operator) reader {
 	return reader{all: p.MayOn(access.Read, access.AllTenants) == nil, user: p, tenants: p.TenantsWith(access.Read)}
 }
 

@@ -113,7 +113,7 @@ func TestResets_AloneReportsADeviceThatHeals(t *testing.T) {
 		gauge.updateFromFacts(f)
 		require.Empty(t, gauge.series)
 
-		f.Promises = []reservation.Reservation{{Kind: reservation.Drain, On: board.String(), State: reservation.Active}}
+		f.Reservations = []reservation.Reservation{{Kind: reservation.Drain, On: board.String(), State: reservation.Active}}
 		require.Empty(t, checkDeviceResets(f).findings)
 	}
 }

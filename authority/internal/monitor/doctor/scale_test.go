@@ -50,15 +50,15 @@ func (b *bench) fill(nodes int) {
 			ch.Scopes = append(ch.Scopes, lease.Record{Scope: l.Scope, Epoch: l.Epoch, State: lease.Open})
 			if (i+j)%2 == 0 {
 				ch.Waiters = append(ch.Waiters, waitqueue.Waiter{
-					ID:         "W" + l.ID,
-					Session:    n.Session,
-					Node:       n.Node,
-					Holder:     l.Holder,
-					Asks:       []waitqueue.Ask{{Scope: l.Scope, Units: 1}},
-					State:      waitqueue.Waiting,
-					EnqueuedAt: time.Now(),
-					OrderAt:    time.Now(),
-					WaitUntil:  time.Now().Add(time.Hour),
+					ID:            "W" + l.ID,
+					Session:       n.Session,
+					Node:          n.Node,
+					Holder:        l.Holder,
+					ScopeRequests: []waitqueue.ScopeRequest{{Scope: l.Scope, Units: 1}},
+					State:         waitqueue.Waiting,
+					EnqueuedAt:    time.Now(),
+					OrderAt:       time.Now(),
+					WaitUntil:     time.Now().Add(time.Hour),
 				})
 			}
 		}

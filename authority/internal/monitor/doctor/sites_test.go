@@ -34,14 +34,14 @@ func (b *bench) site(change func(r *domain.Row, now time.Time)) {
 	row := domain.Row{Claim: domain.Claim{Pattern: acme, Site: "east", Standby: "west", Generation: was.Generation + 5}}
 	change(&row, was.Now)
 	require.NoError(b.t, b.store.SaveSites(b.t.Context(), store.SiteChange{
-		Read:    was.Standing,
+		Read:    was.ReplicaStatus,
 		Version: ulid.Make().String(),
 		State: domain.State{
 			Site:       "east",
 			Founder:    "east",
 			Serial:     was.State.Serial + 1,
 			Generation: was.Generation,
-			CutAt:      was.CutAt,
+			DataLossAt: was.DataLossAt,
 			Peers:      []domain.Peer{{Name: "west", Told: time.Hour}},
 			Rows:       []domain.Row{rest, row},
 		},
@@ -181,7 +181,7 @@ func TestI10_ADomainOfAnotherTenantIsNoFinding(t *testing.T) {
 		b.site(unanswered)
 		b.runChecks()
 		for tenant, want := range map[string]Severity{"acme": Critical, "globex": OK} {
-			r, err := b.doctor.Latest(access.Person{Name: "developer", Roles: []access.Role{access.Read}, Tenants: []string{tenant}})
+			r, err := b.doctor.Latest(access.Operator{Name: "developer", Roles: []access.Role{access.Read}, Tenants: []string{tenant}})
 			require.NoError(t, err)
 			require.Equal(t, want, resultOf(r, "domains").Severity, tenant)
 		}

@@ -29,7 +29,7 @@ func TestLongWaits_LeaveOutOnlyTheStandbyOfAController(t *testing.T) {
 		require.NoError(t, err)
 		now := time.Now()
 		held := lease.Lease{Scope: s, Holder: lease.Holder{Kind: c.holder}, Purpose: lease.Work, State: lease.Live}
-		waiter := waitqueue.Waiter{Holder: lease.Holder{Kind: c.waiter}, Asks: []waitqueue.Ask{{Scope: s}}, EnqueuedAt: now.Add(-time.Hour)}
+		waiter := waitqueue.Waiter{Holder: lease.Holder{Kind: c.waiter}, ScopeRequests: []waitqueue.ScopeRequest{{Scope: s}}, EnqueuedAt: now.Add(-time.Hour)}
 		f := &facts{
 			limits:  Limits{LongWait: time.Minute},
 			records: indexSurvey(store.Survey{Now: now, Leases: []lease.Lease{held}, Waiters: []waitqueue.Waiter{waiter}}),

@@ -46,7 +46,7 @@ func reopenActions() []string {
 // only if hasBlockedScope confirms it.
 func classifyLine(line lease.Audit) string {
 	switch line.Action {
-	case auditaction.ScopeBlocked, auditaction.ResetOverdue, auditaction.ReopenCancelled, auditaction.HistoryCut, string(domain.TakenOver):
+	case auditaction.ScopeBlocked, auditaction.ResetOverdue, auditaction.ReopenCancelled, auditaction.DataLoss, string(domain.TakenOver):
 		return eventBlocked
 	case auditaction.ScopeQuarantined:
 		return eventQuarantined

@@ -46,11 +46,11 @@ func (n Node) Request() nodes.Request {
 // Acquisition is a new request of run:holder for a scope.
 func (n Node) Acquisition(scope, holder string, wait time.Duration) nodes.Acquisition {
 	return nodes.Acquisition{
-		Request: n.Request(),
-		ID:      ulid.Make().String(),
-		Holder:  lease.Holder{Kind: lease.HolderRun, ID: holder},
-		Wait:    wait,
-		Asks:    []nodes.Ask{{Scope: scope, Lease: ulid.Make().String()}},
+		Request:       n.Request(),
+		ID:            ulid.Make().String(),
+		Holder:        lease.Holder{Kind: lease.HolderRun, ID: holder},
+		Wait:          wait,
+		ScopeRequests: []nodes.ScopeRequest{{Scope: scope, Lease: ulid.Make().String()}},
 	}
 }
 

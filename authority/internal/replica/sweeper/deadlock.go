@@ -69,7 +69,7 @@ func (c *Maintenance) findWaitersForSharedLeases(
 		if !w.Options.Shared {
 			continue
 		}
-		for _, a := range w.Asks {
+		for _, a := range w.ScopeRequests {
 			isUnread[a.Scope] = true
 		}
 	}

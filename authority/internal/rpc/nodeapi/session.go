@@ -280,7 +280,7 @@ func (s *stream) handleFetchSet(ctx context.Context, f *pb.FetchSet) *pb.DownFra
 	}
 	blocks := s.service.Coordinator.IdentifyBlocks(ctx, set.Waiters...)
 	for _, w := range set.Waiters {
-		out.Waiting = append(out.Waiting, toWaiting(coordinator.Place{Waiter: w}, blocks, set.Now))
+		out.Waiting = append(out.Waiting, toWaiting(coordinator.QueuedRequest{Waiter: w}, blocks, set.Now))
 	}
 	for _, l := range set.Owed {
 		out.Owed = append(out.Owed, wire.ToLease(l, time.Time{}))
@@ -331,7 +331,7 @@ func (s *stream) handleWaitingQuery(ctx context.Context, q *pb.WaitingQuery) *pb
 }
 
 // toWaiting converts a request for its own node. blocks is the result of IdentifyBlocks.
-func toWaiting(p coordinator.Place, blocks map[string]string, now time.Time) *pb.Waiting {
+func toWaiting(p coordinator.QueuedRequest, blocks map[string]string, now time.Time) *pb.Waiting {
 	out := rpc.ToWaiting(p, now)
 	if id, isBlocked := blocks[p.Waiter.ID]; isBlocked {
 		out.BlockId = new(id)

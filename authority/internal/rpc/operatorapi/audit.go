@@ -19,7 +19,7 @@ import (
 
 // ListAudit implements the service.
 func (s *ConcurrencyService) ListAudit(ctx context.Context, r *pb.ListAuditRequest) (*pb.ListAuditResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -66,7 +66,7 @@ type AuditService struct {
 
 // VerifyAudit implements the service.
 func (s *AuditService) VerifyAudit(ctx context.Context, r *pb.VerifyAuditRequest) (*pb.VerifyAuditResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}

@@ -33,7 +33,7 @@ var _ pb.ConcurrencyServiceServer = (*ConcurrencyService)(nil)
 
 // GetStatus implements the service.
 func (s *ConcurrencyService) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -86,7 +86,7 @@ func toHistoryPageRequest(r historyRequest) page.Request {
 
 // ListLeases implements the service.
 func (s *ConcurrencyService) ListLeases(ctx context.Context, r *pb.ListLeasesRequest) (*pb.ListLeasesResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -120,7 +120,7 @@ func (s *ConcurrencyService) ListLeases(ctx context.Context, r *pb.ListLeasesReq
 
 // ListEffects implements the service.
 func (s *ConcurrencyService) ListEffects(ctx context.Context, r *pb.ListEffectsRequest) (*pb.ListEffectsResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -134,7 +134,7 @@ func (s *ConcurrencyService) ListEffects(ctx context.Context, r *pb.ListEffectsR
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	out := &pb.ListEffectsResponse{UnreachableNodes: list.Unreachable, CutNodes: list.Cut, NextPageToken: list.Next, Total: int32(list.Total)}
+	out := &pb.ListEffectsResponse{UnreachableNodes: list.Unreachable, CutNodes: list.Truncated, NextPageToken: list.Next, Total: int32(list.Total)}
 	for _, row := range list.Rows {
 		out.Effects = append(out.Effects, wire.ToEffect(row.Effect, row.Node))
 	}
@@ -143,7 +143,7 @@ func (s *ConcurrencyService) ListEffects(ctx context.Context, r *pb.ListEffectsR
 
 // ExplainScope implements the service.
 func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScopeRequest) (*pb.ExplainScopeResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -177,7 +177,7 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 		out.QueuedByLabel, out.QueueByLabel = int32(d.ByLabel.Count), s.toWaitingList(d.ByLabel.First)
 		out.DeviceState, out.DeviceReason = string(d.State), d.Reason
 	}
-	for _, r := range x.Promises {
+	for _, r := range x.Reservations {
 		out.Reservations = append(out.Reservations, wire.ToReservation(&r))
 	}
 	if x.Usual.Known() {
@@ -311,11 +311,11 @@ func toPolicy(p lease.Policy, source string) *pb.Policy {
 
 // Preview implements the service.
 func (s *ConcurrencyService) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	found, err := s.Coordinator.Preview(ctx, p, operator.Preview{
+	found, err := s.Coordinator.PreviewPolicy(ctx, p, operator.PolicyQuery{
 		Scopes:    r.GetScopes(),
 		Operation: lease.Operation(r.GetOperation()),
 		Mode:      lease.Mode(r.GetMode()),
@@ -357,7 +357,7 @@ type ScopeService struct {
 
 // ListScopes implements the service.
 func (s *ScopeService) ListScopes(ctx context.Context, r *pb.ListScopesRequest) (*pb.ListScopesResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -387,7 +387,7 @@ func (s *ScopeService) ListScopes(ctx context.Context, r *pb.ListScopesRequest) 
 
 // ListWaiters implements the service.
 func (s *ConcurrencyService) ListWaiters(ctx context.Context, r *pb.ListWaitersRequest) (*pb.ListWaitersResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -407,7 +407,7 @@ func (s *ConcurrencyService) ListWaiters(ctx context.Context, r *pb.ListWaitersR
 	return &pb.ListWaitersResponse{Waiters: s.toWaitingList(list.Rows), NextPageToken: list.Next, Total: int32(list.Total)}, nil
 }
 
-func (s *ConcurrencyService) toWaitingList(positions []coordinator.Place) []*pb.Waiting {
+func (s *ConcurrencyService) toWaitingList(positions []coordinator.QueuedRequest) []*pb.Waiting {
 	now := s.Coordinator.StoreNow()
 	var out []*pb.Waiting
 	for _, p := range positions {
@@ -424,7 +424,7 @@ type RequestService struct {
 
 // Explain implements the service.
 func (s *RequestService) Explain(ctx context.Context, r *pb.ExplainRequest) (*pb.ExplainResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}

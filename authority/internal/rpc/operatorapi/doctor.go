@@ -21,7 +21,7 @@ type DoctorService struct {
 
 // RunChecks implements pb.DoctorServiceServer.
 func (s *DoctorService) RunChecks(ctx context.Context, r *pb.RunChecksRequest) (*pb.RunChecksResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err == nil {
 		err = input.CheckOptionalName("software", r.GetSoftware())
 	}
@@ -67,7 +67,7 @@ func toCheckResult(c doctor.Result) *pb.CheckResult {
 }
 
 func toStoreState(s doctor.StoreState) *pb.StoreState {
-	out := &pb.StoreState{Kind: s.Kind, Version: s.Version, Generation: uint32(s.Generation), CutAt: wire.ToTime(s.CutAt), TimePauseCause: s.PauseCause}
+	out := &pb.StoreState{Kind: s.Kind, Version: s.Version, Generation: uint32(s.Generation), CutAt: wire.ToTime(s.DataLossAt), TimePauseCause: s.PauseCause}
 	if s.Answers {
 		out.AnsweredIn = durationpb.New(s.AnsweredIn)
 	}

@@ -19,7 +19,7 @@ import (
 
 // ListNodes implements the service.
 func (s *ConcurrencyService) ListNodes(ctx context.Context, r *pb.ListNodesRequest) (*pb.ListNodesResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -48,13 +48,13 @@ func toNode(n operator.NodeRow, now time.Time) *pb.Node {
 		Applied:              wire.ToVersion(n.Session.Applied),
 		RegisteredAt:         wire.ToTime(n.Session.Registered),
 		Ttl:                  durationpb.New(n.Session.TTL),
-		State:                string(n.Standing.State),
-		Reason:               n.Standing.Reason,
-		ChangedBy:            n.Standing.ChangedBy,
-		ChangedAt:            wire.ToTime(n.Standing.ChangedAt),
-		CertificateExpiresAt: wire.ToTime(n.Standing.Certificate.ExpiresAt),
-		CertificateIssuer:    n.Standing.Certificate.Issuer,
-		Software:             n.Standing.Software,
+		State:                string(n.Stored.State),
+		Reason:               n.Stored.Reason,
+		ChangedBy:            n.Stored.ChangedBy,
+		ChangedAt:            wire.ToTime(n.Stored.ChangedAt),
+		CertificateExpiresAt: wire.ToTime(n.Stored.Certificate.ExpiresAt),
+		CertificateIssuer:    n.Stored.Certificate.Issuer,
+		Software:             n.Stored.Software,
 		Health:               wire.ToNodeHealth(n.Health(now)),
 	}
 	if !n.LeasesEndAt.IsZero() {
@@ -68,7 +68,7 @@ func toNode(n operator.NodeRow, now time.Time) *pb.Node {
 
 // RevokeNode implements the service.
 func (s *ConcurrencyService) RevokeNode(ctx context.Context, r *pb.RevokeNodeRequest) (*pb.RevokeNodeResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -81,7 +81,7 @@ func (s *ConcurrencyService) RevokeNode(ctx context.Context, r *pb.RevokeNodeReq
 
 // RestoreNode implements the service.
 func (s *ConcurrencyService) RestoreNode(ctx context.Context, r *pb.RestoreNodeRequest) (*pb.RestoreNodeResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -93,7 +93,7 @@ func (s *ConcurrencyService) RestoreNode(ctx context.Context, r *pb.RestoreNodeR
 
 // RemoveNode implements the service.
 func (s *ConcurrencyService) RemoveNode(ctx context.Context, r *pb.RemoveNodeRequest) (*pb.RemoveNodeResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -117,7 +117,7 @@ func (e JoinEndpoint) toProto() *pb.JoinEndpoint {
 
 // CreateJoinToken implements the service.
 func (s *ConcurrencyService) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -130,7 +130,7 @@ func (s *ConcurrencyService) CreateJoinToken(ctx context.Context, r *pb.CreateJo
 
 // ListJoinTokens implements the service.
 func (s *ConcurrencyService) ListJoinTokens(ctx context.Context, r *pb.ListJoinTokensRequest) (*pb.ListJoinTokensResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -155,7 +155,7 @@ func (s *ConcurrencyService) ListJoinTokens(ctx context.Context, r *pb.ListJoinT
 
 // RevokeJoinToken implements the service.
 func (s *ConcurrencyService) RevokeJoinToken(ctx context.Context, r *pb.RevokeJoinTokenRequest) (*pb.RevokeJoinTokenResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -195,7 +195,7 @@ type DeviceService struct {
 
 // ListDevices implements the service.
 func (s *DeviceService) ListDevices(ctx context.Context, r *pb.ListDevicesRequest) (*pb.ListDevicesResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}

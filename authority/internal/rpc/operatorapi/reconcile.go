@@ -21,7 +21,7 @@ import (
 
 // ListBlocked implements the service.
 func (s *ConcurrencyService) ListBlocked(ctx context.Context, r *pb.ListBlockedRequest) (*pb.ListBlockedResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -78,7 +78,7 @@ func (s *BlockedService) ReopenScopes(ctx context.Context, r *pb.ReopenScopesReq
 	return out, nil
 }
 
-func (s *BlockedService) endRecovery(ctx context.Context, p access.Person, decision operator.Reopening) (*pb.ReopenScopesResponse, error) {
+func (s *BlockedService) endRecovery(ctx context.Context, p access.Operator, decision operator.Reopening) (*pb.ReopenScopesResponse, error) {
 	end, err := s.Coordinator.PreviewRecoveryEnd(ctx, p)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
@@ -102,7 +102,7 @@ func toScopeNames(all []string) *pb.ScopeNames {
 
 // GetEvidence implements the service.
 func (s *ConcurrencyService) GetEvidence(ctx context.Context, r *pb.GetEvidenceRequest) (*pb.GetEvidenceResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -113,7 +113,7 @@ func (s *ConcurrencyService) GetEvidence(ctx context.Context, r *pb.GetEvidenceR
 	return &pb.GetEvidenceResponse{Evidence: evidence}, nil
 }
 
-func (s *ConcurrencyService) readEvidence(ctx context.Context, p access.Person, scope string) (*pb.Evidence, error) {
+func (s *ConcurrencyService) readEvidence(ctx context.Context, p access.Operator, scope string) (*pb.Evidence, error) {
 	left, err := s.Coordinator.Evidence(ctx, p, scope)
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func (s *ConcurrencyService) ReconcileScope(ctx context.Context, r *pb.Reconcile
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.Reconcile(ctx, p, operator.PersonClaim{
+	a, replayed, err := s.Coordinator.Reconcile(ctx, p, operator.OperatorClaim{
 		CommandID: id,
 		Scope:     r.GetScope(),
 		Reason:    r.GetReason(),
@@ -176,7 +176,7 @@ func (s *ConcurrencyService) ResolveScope(ctx context.Context, r *pb.ResolveScop
 
 // ListIdempotency implements the service.
 func (s *ConcurrencyService) ListIdempotency(ctx context.Context, r *pb.ListIdempotencyRequest) (*pb.ListIdempotencyResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -198,7 +198,7 @@ func (s *ConcurrencyService) ListIdempotency(ctx context.Context, r *pb.ListIdem
 
 // ResolveIdempotency implements the service.
 func (s *ConcurrencyService) ResolveIdempotency(ctx context.Context, r *pb.ResolveIdempotencyRequest) (*pb.ResolveIdempotencyResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}

@@ -43,7 +43,7 @@ func (k *idempotencyKeyHandler) ServeHTTP(w http.ResponseWriter, r *http.Request
 		rest.KeyProblem(http.StatusBadRequest, "bad-request", err.Error()).Write(w)
 		return
 	}
-	user, err := access.PersonOf(r.Context())
+	user, err := access.OperatorOf(r.Context())
 	if err != nil || key == "" || r.Method != http.MethodPost {
 		k.next.ServeHTTP(w, r)
 		return
@@ -76,8 +76,8 @@ func (k *idempotencyKeyHandler) clearRunning(id string) {
 // reasonKeyMissing rejects a request with neither a command_id nor an idempotency key.
 const reasonKeyMissing lease.Reason = "key-missing"
 
-func callerAndCommandID(ctx context.Context, r interface{ GetCommandId() string }) (access.Person, string, error) {
-	p, err := access.PersonOf(ctx)
+func callerAndCommandID(ctx context.Context, r interface{ GetCommandId() string }) (access.Operator, string, error) {
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return p, "", rpc.ToStatus(err)
 	}

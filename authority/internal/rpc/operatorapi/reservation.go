@@ -14,11 +14,11 @@ import (
 
 // ListReservations implements the service.
 func (s *ConcurrencyService) ListReservations(ctx context.Context, r *pb.ListReservationsRequest) (*pb.ListReservationsResponse, error) {
-	p, err := access.PersonOf(ctx)
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	list, err := s.Coordinator.Reservations(ctx, p, operator.PromiseQuery{
+	list, err := s.Coordinator.Reservations(ctx, p, operator.ReservationQuery{
 		Scope:  r.GetScope(),
 		Kind:   reservation.Kind(r.GetKind()),
 		Ended:  r.GetEnded(),
@@ -42,7 +42,7 @@ func (s *ConcurrencyService) CreateReservation(ctx context.Context, r *pb.Create
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.CreateReservation(ctx, p, operator.Promise{
+	a, replayed, err := s.Coordinator.CreateReservation(ctx, p, operator.ReservationRequest{
 		CommandID: id,
 		Kind:      reservation.Kind(r.GetKind()),
 		On:        r.GetOn(),

@@ -34,8 +34,8 @@ type SiteService struct {
 }
 
 // callAsUser runs a use case for the user in the context, and translates its error.
-func callAsUser[R any](ctx context.Context, use func(access.Person) (*R, error)) (*R, error) {
-	p, err := access.PersonOf(ctx)
+func callAsUser[R any](ctx context.Context, use func(access.Operator) (*R, error)) (*R, error) {
+	p, err := access.OperatorOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -60,7 +60,7 @@ func siteWaitsStatus(cause error) error {
 
 // ListSites implements the service.
 func (s *SiteService) ListSites(ctx context.Context, _ *pb.ListSitesRequest) (*pb.ListSitesResponse, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.ListSitesResponse, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.ListSitesResponse, error) {
 		all, err := s.Service.Overview(ctx, p)
 		out := &pb.ListSitesResponse{Name: all.Site, Code: all.Code, Waits: all.Waits, Now: wire.ToTime(all.Now)}
 		for _, site := range all.Sites {
@@ -88,8 +88,8 @@ func (s *SiteService) JoinSite(ctx context.Context, r *pb.MeetSiteRequest) (*pb.
 	return introduceSite(ctx, r, s.Service.JoinSite)
 }
 
-func introduceSite(ctx context.Context, r *pb.MeetSiteRequest, use func(context.Context, access.Person, sites.Introduction) (sites.Met, error)) (*pb.MeetSiteResponse, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.MeetSiteResponse, error) {
+func introduceSite(ctx context.Context, r *pb.MeetSiteRequest, use func(context.Context, access.Operator, sites.Introduction) (sites.Met, error)) (*pb.MeetSiteResponse, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.MeetSiteResponse, error) {
 		m, err := use(ctx, p, sites.Introduction{Name: r.GetName(), Address: r.GetAddress(), Code: r.GetCode()})
 		return &pb.MeetSiteResponse{Stored: m.Stored, Code: m.Code, OwnName: m.Own, OwnCode: m.OwnCode, Joined: m.Joined}, err
 	})
@@ -97,7 +97,7 @@ func introduceSite(ctx context.Context, r *pb.MeetSiteRequest, use func(context.
 
 // RemoveSite implements the service.
 func (s *SiteService) RemoveSite(ctx context.Context, r *pb.RemoveSiteRequest) (*pb.RemoveSiteResponse, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.RemoveSiteResponse, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.RemoveSiteResponse, error) {
 		return &pb.RemoveSiteResponse{}, s.Service.RemoveSite(ctx, p, r.GetName())
 	})
 }
@@ -110,7 +110,7 @@ const maxTakeOverRows = 20
 
 // ListDomains implements the service.
 func (s *SiteService) ListDomains(ctx context.Context, r *pb.ListDomainsRequest) (*pb.ListDomainsResponse, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.ListDomainsResponse, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.ListDomainsResponse, error) {
 		all, err := s.Service.Around(ctx, p, r.GetPattern())
 		return &pb.ListDomainsResponse{Domains: s.toDomains(all.Domains), Site: all.Site}, err
 	})
@@ -118,12 +118,12 @@ func (s *SiteService) ListDomains(ctx context.Context, r *pb.ListDomainsRequest)
 
 // GetDomain implements the service.
 func (s *SiteService) GetDomain(ctx context.Context, r *pb.GetDomainRequest) (*pb.DomainResponse, error) {
-	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) { return s.Service.Domain(ctx, p, r.GetPattern()) })
+	return s.callForDomain(ctx, func(p access.Operator) (sites.Domain, error) { return s.Service.Domain(ctx, p, r.GetPattern()) })
 }
 
 // ListDomainWarnings implements the service.
 func (s *SiteService) ListDomainWarnings(ctx context.Context, _ *pb.ListDomainWarningsRequest) (*pb.ListDomainWarningsResponse, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.ListDomainWarningsResponse, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.ListDomainWarningsResponse, error) {
 		all, err := s.Service.Warnings(ctx, p)
 		out := &pb.ListDomainWarningsResponse{}
 		for _, w := range all {
@@ -135,7 +135,7 @@ func (s *SiteService) ListDomainWarnings(ctx context.Context, _ *pb.ListDomainWa
 
 // ListOverlap implements the service.
 func (s *SiteService) ListOverlap(ctx context.Context, r *pb.ListOverlapRequest) (*pb.ListOverlapResponse, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.ListOverlapResponse, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.ListOverlapResponse, error) {
 		found, err := s.Service.Overlap(ctx, p, r.GetPattern(), wire.FromTime(r.GetSince()))
 		out, now := &pb.ListOverlapResponse{Since: wire.ToTime(found.Since), More: found.More}, s.Coordinator.StoreNow()
 		for _, l := range found.Leases {
@@ -151,9 +151,9 @@ func (s *SiteService) ListOverlap(ctx context.Context, r *pb.ListOverlapRequest)
 
 // HandOver implements the service.
 func (s *SiteService) HandOver(ctx context.Context, r *pb.HandOverRequest) (*pb.DomainResponse, error) {
-	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) {
-		return s.Service.Handover(ctx, p, sites.HandoverWish{
-			Wish:             sites.Wish{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()},
+	return s.callForDomain(ctx, func(p access.Operator) (sites.Domain, error) {
+		return s.Service.Handover(ctx, p, sites.HandoverRequest{
+			DomainRequest:    sites.DomainRequest{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()},
 			IgnorePolicies:   r.GetIgnorePolicies(),
 			DropReservations: r.GetDropReservations(),
 			Timeout:          r.GetTimeout().AsDuration(),
@@ -163,26 +163,26 @@ func (s *SiteService) HandOver(ctx context.Context, r *pb.HandOverRequest) (*pb.
 
 // CancelHandover implements the service.
 func (s *SiteService) CancelHandover(ctx context.Context, r *pb.CancelHandoverRequest) (*pb.DomainResponse, error) {
-	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) { return s.Service.CancelHandover(ctx, p, r.GetPattern()) })
+	return s.callForDomain(ctx, func(p access.Operator) (sites.Domain, error) { return s.Service.CancelHandover(ctx, p, r.GetPattern()) })
 }
 
 // NameStandby implements the service.
 func (s *SiteService) NameStandby(ctx context.Context, r *pb.NameStandbyRequest) (*pb.DomainResponse, error) {
-	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) {
-		return s.Service.NameStandby(ctx, p, sites.Wish{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()})
+	return s.callForDomain(ctx, func(p access.Operator) (sites.Domain, error) {
+		return s.Service.NameStandby(ctx, p, sites.DomainRequest{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()})
 	})
 }
 
 // DismissStandby implements the service.
 func (s *SiteService) DismissStandby(ctx context.Context, r *pb.DismissStandbyRequest) (*pb.DomainResponse, error) {
-	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) {
+	return s.callForDomain(ctx, func(p access.Operator) (sites.Domain, error) {
 		return s.Service.DismissStandby(ctx, p, r.GetPattern(), r.GetReason())
 	})
 }
 
 // TakeOver implements the service.
 func (s *SiteService) TakeOver(ctx context.Context, r *pb.TakeOverRequest) (*pb.TakeOverResponse, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.TakeOverResponse, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.TakeOverResponse, error) {
 		taken, err := s.Service.TakeOver(ctx, p, sites.TakeOver{
 			Pattern:   r.GetPattern(),
 			From:      r.GetFrom(),
@@ -207,15 +207,15 @@ func (s *SiteService) TakeOver(ctx context.Context, r *pb.TakeOverRequest) (*pb.
 
 // OpenDomains implements the service.
 func (s *SiteService) OpenDomains(ctx context.Context, r *pb.OpenDomainsRequest) (*pb.OpenDomainsResponse, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.OpenDomainsResponse, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.OpenDomainsResponse, error) {
 		opened, err := s.Service.Open(ctx, p, sites.Opening{Pattern: r.GetPattern(), Scopes: true, Keys: r.GetKeys(), Seen: r.GetSeen()})
 		return &pb.OpenDomainsResponse{Domains: s.toDomains(opened.Domains), Unchanged: opened.Unchanged}, err
 	})
 }
 
 // callForDomain is callAsUser for a use case that returns one domain.
-func (s *SiteService) callForDomain(ctx context.Context, use func(access.Person) (sites.Domain, error)) (*pb.DomainResponse, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.DomainResponse, error) {
+func (s *SiteService) callForDomain(ctx context.Context, use func(access.Operator) (sites.Domain, error)) (*pb.DomainResponse, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.DomainResponse, error) {
 		d, err := use(p)
 		return &pb.DomainResponse{Domain: s.toDomain(d), Unchanged: d.Unchanged}, err
 	})
@@ -273,25 +273,25 @@ func compareLatestEndFirst(a, b lease.Lease) int {
 }
 
 // maxSiteMessageBody has room for the line breaks of a message, and for the request around it.
-const maxSiteMessageBody = wire.MaxLetter + maxBody
+const maxSiteMessageBody = wire.MaxSiteMessage + maxBody
 
 // isSiteMessageRequest is true only for a user who may carry messages, so that nobody else gets the
 // larger limit.
 func isSiteMessageRequest(r *http.Request) bool {
 	switch r.URL.Path {
 	case pb.SiteService_AnswerQuestion_FullMethodName, pb.SiteService_LearnAnswer_FullMethodName, proto.Prefix + "domains/answer", proto.Prefix + "domains/learn":
-		p, err := access.PersonOf(r.Context())
+		p, err := access.OperatorOf(r.Context())
 		return err == nil && checkMayCarryMessages(p) == nil
 	}
 	return false
 }
 
 // checkMayCarryMessages requires all tenants, because a message lists every domain.
-func checkMayCarryMessages(p access.Person) error { return p.MayOn(access.Admin, access.AllTenants) }
+func checkMayCarryMessages(p access.Operator) error { return p.MayOn(access.Admin, access.AllTenants) }
 
 // WriteQuestion implements the service.
 func (s *SiteService) WriteQuestion(ctx context.Context, r *pb.WriteQuestionRequest) (*pb.SiteLetter, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.SiteLetter, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.SiteLetter, error) {
 		if err := checkMayCarryMessages(p); err != nil {
 			return nil, err
 		}
@@ -301,7 +301,7 @@ func (s *SiteService) WriteQuestion(ctx context.Context, r *pb.WriteQuestionRequ
 
 // AnswerQuestion implements the service.
 func (s *SiteService) AnswerQuestion(ctx context.Context, r *pb.ReadLetterRequest) (*pb.SiteLetter, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.SiteLetter, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.SiteLetter, error) {
 		question, err := s.verifyMessage(ctx, p, r)
 		if err != nil {
 			return nil, err
@@ -312,13 +312,13 @@ func (s *SiteService) AnswerQuestion(ctx context.Context, r *pb.ReadLetterReques
 
 // LearnAnswer implements the service.
 func (s *SiteService) LearnAnswer(ctx context.Context, r *pb.ReadLetterRequest) (*pb.LearnAnswerResponse, error) {
-	return callAsUser(ctx, func(p access.Person) (*pb.LearnAnswerResponse, error) {
+	return callAsUser(ctx, func(p access.Operator) (*pb.LearnAnswerResponse, error) {
 		answer, err := s.verifyMessage(ctx, p, r)
 		if err != nil {
 			return nil, err
 		}
 		got, err := s.Service.Learn(ctx, answer)
-		out := &pb.LearnAnswerResponse{From: answer.From, Counted: patternsToStrings(got.Counted), Ignored: patternsToStrings(got.Ignored), AskAgain: got.Behind || s.Service.Wishes(answer.From)}
+		out := &pb.LearnAnswerResponse{From: answer.From, Counted: patternsToStrings(got.Counted), Ignored: patternsToStrings(got.Ignored), AskAgain: got.Behind || s.Service.HasRequestFor(answer.From)}
 		for _, pattern := range slices.Sorted(maps.Keys(got.Waits)) {
 			out.Waits = append(out.Waits, &pb.DomainWarning{Pattern: string(pattern), Text: got.Waits[pattern]})
 		}
@@ -326,9 +326,9 @@ func (s *SiteService) LearnAnswer(ctx context.Context, r *pb.ReadLetterRequest) 
 	})
 }
 
-func (s *SiteService) verifyMessage(ctx context.Context, p access.Person, r *pb.ReadLetterRequest) (sites.Letter, error) {
+func (s *SiteService) verifyMessage(ctx context.Context, p access.Operator, r *pb.ReadLetterRequest) (sites.Message, error) {
 	if err := checkMayCarryMessages(p); err != nil {
-		return sites.Letter{}, err
+		return sites.Message{}, err
 	}
 	return s.Link.Open(ctx, []byte(r.GetLetter()), func(ctx context.Context, from string) (domain.Peer, error) {
 		if from == s.Service.Name() {
@@ -339,7 +339,7 @@ func (s *SiteService) verifyMessage(ctx context.Context, p access.Person, r *pb.
 }
 
 // signMessage takes the results of a use case that writes a message.
-func (s *SiteService) signMessage(message sites.Letter, err error) (*pb.SiteLetter, error) {
+func (s *SiteService) signMessage(message sites.Message, err error) (*pb.SiteLetter, error) {
 	if err != nil {
 		return nil, err
 	}

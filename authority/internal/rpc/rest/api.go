@@ -83,7 +83,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // withRequestChecks runs after routing and before a service.
 func (a *API) withRequestChecks(next runtime.HandlerFunc) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, variables map[string]string) {
-		if _, err := access.PersonOf(r.Context()); err != nil {
+		if _, err := access.OperatorOf(r.Context()); err != nil {
 			ProblemOf(status.New(codes.Unauthenticated, err.Error())).Write(w)
 			return
 		}

@@ -84,12 +84,12 @@ func (l *Link) Reach(ctx context.Context, to domain.Peer) error {
 
 // Ask implements sites.Link. If the certificate is of an unknown CA, it checks whether a known key of
 // the site has signed that CA just now.
-func (l *Link) Ask(ctx context.Context, to domain.Peer, question sites.Letter) (sites.Letter, error) {
+func (l *Link) Ask(ctx context.Context, to domain.Peer, question sites.Message) (sites.Message, error) {
 	ctx, cancel := lookup.WithTimeout(ctx, messageTimeout)
 	defer cancel()
 	r, err := l.buildQuestionRequest(to, question)
 	if err != nil {
-		return sites.Letter{}, err
+		return sites.Message{}, err
 	}
 	text, err := l.doRequest(ctx, l.tlsConfigTrusting(to.Trust), r)
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
@@ -100,7 +100,7 @@ func (l *Link) Ask(ctx context.Context, to domain.Peer, question sites.Letter) (
 		}
 	}
 	if err != nil {
-		return sites.Letter{}, addCertificateHint(to, err)
+		return sites.Message{}, addCertificateHint(to, err)
 	}
 	return l.Open(ctx, text, func(_ context.Context, name string) (domain.Peer, error) {
 		if name != to.Name {
@@ -116,7 +116,7 @@ type request struct {
 	limit           int64 // the size limit of the response
 }
 
-func (l *Link) buildQuestionRequest(to domain.Peer, question sites.Letter) (r request, err error) {
+func (l *Link) buildQuestionRequest(to domain.Peer, question sites.Message) (r request, err error) {
 	r = request{method: http.MethodPost, address: to.Address + questionsPath, limit: MaxMessage}
 	r.body, err = l.Seal(question)
 	if err == nil && len(r.body) > maxUnauthenticated {

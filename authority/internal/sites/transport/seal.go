@@ -56,7 +56,7 @@ type jwsSignature struct {
 }
 
 // Seal signs a message. The result is one line of ASCII.
-func (l *Link) Seal(message sites.Letter) ([]byte, error) {
+func (l *Link) Seal(message sites.Message) ([]byte, error) {
 	text, err := l.signJWS(messageType, message.From, message)
 	if len(text) > MaxMessage {
 		return nil, domain.Refuse(domain.TooMany, "the message has %d bytes, and the limit is %d", len(text), MaxMessage)
@@ -96,13 +96,13 @@ func (l *Link) signJWS(kind, site string, content any) ([]byte, error) {
 // Open returns a message that a known key of its sender has signed. It also accepts a text that an editor
 // or a shell has re-encoded or wrapped. It fails with the error of peer, or with a
 // *domain.RefusedError for Malformed or domain.WrongKey.
-func (l *Link) Open(ctx context.Context, sealed []byte, peer func(context.Context, string) (domain.Peer, error)) (sites.Letter, error) {
+func (l *Link) Open(ctx context.Context, sealed []byte, peer func(context.Context, string) (domain.Peer, error)) (sites.Message, error) {
 	e, err := parseEnvelope(messageType, sealed)
 	if err == nil {
 		err = e.verifySender(ctx, peer)
 	}
 	if err != nil {
-		return sites.Letter{}, err
+		return sites.Message{}, err
 	}
 	return e.decodeMessage()
 }
@@ -116,11 +116,11 @@ func (e envelope) verifySender(ctx context.Context, peer func(context.Context, s
 }
 
 // decodeMessage must be called only after the signature was verified.
-func (e envelope) decodeMessage() (sites.Letter, error) {
-	var message sites.Letter
+func (e envelope) decodeMessage() (sites.Message, error) {
+	var message sites.Message
 	isDecoded := decodeSegment(e.payload, &message)
 	if !isDecoded || message.From != e.site || !areCredentialsWellFormed(message.Credentials) {
-		return sites.Letter{}, domain.Refuse(Malformed, "site %s has signed something that is not a message from it", e.site)
+		return sites.Message{}, domain.Refuse(Malformed, "site %s has signed something that is not a message from it", e.site)
 	}
 	return message, nil
 }

@@ -49,8 +49,8 @@ func link(t testing.TB, keys ...byte) *transport.Link {
 	return l
 }
 
-func newMessage(from *transport.Link) sites.Letter {
-	return sites.Letter{
+func newMessage(from *transport.Link) sites.Message {
+	return sites.Message{
 		ID:          "Q1",
 		Credentials: from.Credentials(),
 		Message: domain.Message{
@@ -61,7 +61,7 @@ func newMessage(from *transport.Link) sites.Letter {
 	}
 }
 
-func seal(t testing.TB, from *transport.Link, l sites.Letter) []byte {
+func seal(t testing.TB, from *transport.Link, l sites.Message) []byte {
 	t.Helper()
 	text, err := from.Seal(l)
 	require.NoError(t, err)
@@ -79,7 +79,7 @@ func signAsEast(by byte, kind string, claims map[string]any) (string, error) {
 }
 
 // open is that of a site which has stored the keys of east for every name.
-func open(east *transport.Link, text []byte) (sites.Letter, error) {
+func open(east *transport.Link, text []byte) (sites.Message, error) {
 	return east.Open(context.Background(), text, func(_ context.Context, name string) (domain.Peer, error) {
 		return domain.Peer{Name: name, Credentials: east.Credentials()}, nil
 	})
@@ -190,8 +190,8 @@ func TestTheMostDomainsFitIntoAQuestion(t *testing.T) {
 	for i := range domain.MaxDomains {
 		pattern := domain.Pattern(fmt.Sprintf("%s/environment:%0200d", name, i))
 		q.Domains = append(q.Domains, domain.Entry{
-			Wish:  domain.LetGo,
-			Nonce: name,
+			Request: domain.LetGo,
+			Nonce:   name,
 			Claim: domain.Claim{
 				Pattern: pattern,
 				Site:    name,

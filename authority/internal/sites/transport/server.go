@@ -98,21 +98,21 @@ func (s *server) handleQuestion(w http.ResponseWriter, r *http.Request) {
 }
 
 // readSignedQuestion takes a long body only from a known site, so that unknown callers cannot fill the memory.
-func (s *server) readSignedQuestion(w http.ResponseWriter, r *http.Request) (sites.Letter, error) {
+func (s *server) readSignedQuestion(w http.ResponseWriter, r *http.Request) (sites.Message, error) {
 	body := http.MaxBytesReader(w, r.Body, maxUnauthenticated)
 	if pass := r.Header.Get(passHeader); pass != "" {
 		if _, err := s.authenticateEnvelope(r.Context(), passType, []byte(pass)); err != nil {
-			return sites.Letter{}, err
+			return sites.Message{}, err
 		}
 		body = r.Body
 	}
 	text, err := io.ReadAll(body)
 	if err != nil {
-		return sites.Letter{}, errors.Join(err, domain.Refuse(Malformed, "the question has not arrived whole"))
+		return sites.Message{}, errors.Join(err, domain.Refuse(Malformed, "the question has not arrived whole"))
 	}
 	e, err := s.authenticateEnvelope(r.Context(), messageType, text)
 	if err != nil {
-		return sites.Letter{}, err
+		return sites.Message{}, err
 	}
 	return e.decodeMessage()
 }

@@ -212,7 +212,7 @@ func (b bench) describeWaiters() storedRecord[waitqueue.Waiter] {
 			first.State, second.State = waitqueue.Waiting, waitqueue.Left
 			second.ID = first.ID
 			first.Covered, second.Covered = false, false // a request loses it when it enters a queue
-			second.Asks[0].Scope = first.Asks[0].Scope
+			second.ScopeRequests[0].Scope = first.ScopeRequests[0].Scope
 		},
 		write: func(w waitqueue.Waiter) error {
 			return b.writeChanges(batch(w), store.Changes{Waiters: []waitqueue.Waiter{w}})
@@ -234,11 +234,11 @@ func (b bench) describeReservations() storedRecord[reservation.Reservation] {
 			second.ID, second.On = first.ID, first.On
 		},
 		write: func(r reservation.Reservation) error {
-			return b.writeChanges(batch(r), store.Changes{Promises: []reservation.Reservation{r}})
+			return b.writeChanges(batch(r), store.Changes{Reservations: []reservation.Reservation{r}})
 		},
 		read: func(r reservation.Reservation) (reservation.Reservation, error) {
 			l, err := b.loadBatch(batch(r))
-			return onlyRow(l.Promises[batch(r).Scopes[0].ID()], err)
+			return onlyRow(l.Reservations[batch(r).Scopes[0].ID()], err)
 		},
 		notUpdated: WithReason("set when it is made", "Kind", "Except", "Owner", "Why", "Cause", "Units", "Hard", "StartsAt"),
 	}

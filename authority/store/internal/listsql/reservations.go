@@ -9,25 +9,25 @@ import (
 
 const alive = `r.state IN ('pending', 'active')`
 
-// Promises are the queries for the reservations of one filter. The table reservation is named r.
-type Promises struct {
+// Reservations are the queries for the reservations of one filter. The table reservation is named r.
+type Reservations struct {
 	d       Dialect
-	f       store.PromiseFilter
+	f       store.ReservationFilter
 	freezes []string
 }
 
-// Promises prepares the queries of f. SQL cannot tell whether two patterns overlap, so it first
+// Reservations prepares the queries of f. SQL cannot tell whether two patterns overlap, so it first
 // reads the patterns of the freezes with texts, if f selects scopes.
-func (d Dialect) Promises(f store.PromiseFilter, texts func(Query) ([]string, error)) (Promises, error) {
+func (d Dialect) Reservations(f store.ReservationFilter, texts func(Query) ([]string, error)) (Reservations, error) {
 	if len(f.Scopes) == 0 {
-		return Promises{d: d, f: f}, nil
+		return Reservations{d: d, f: f}, nil
 	}
 	patterns, err := texts(d.buildQuery(`SELECT DISTINCT r.covers FROM reservation r`, allOf(sqlCondition(`r.kind = 'freeze'`), onlyIf(!f.Ended, sqlCondition(alive))), ``))
-	return Promises{d, f, slices.DeleteFunc(patterns, func(p string) bool { return !f.Scopes.Selects(p) })}, err
+	return Reservations{d, f, slices.DeleteFunc(patterns, func(p string) bool { return !f.Scopes.Selects(p) })}, err
 }
 
 // List returns the queries for these columns.
-func (p Promises) List(columns string) List {
+func (p Reservations) List(columns string) List {
 	part := func(where condition) func(*store.Cursor) Query {
 		return func(after *store.Cursor) Query {
 			order := `r.id`
@@ -48,16 +48,16 @@ func (p Promises) List(columns string) List {
 }
 
 // Count returns the query for one number.
-func (p Promises) Count() Query {
+func (p Reservations) Count() Query {
 	return p.d.buildQuery(`SELECT count(*) FROM reservation r`, allOf(onlyIf(!p.f.Ended, p.aliveCondition()), p.filterConditions()), ``)
 }
 
-func (p Promises) aliveCondition() condition {
+func (p Reservations) aliveCondition() condition {
 	unexpired := sqlCondition(`(`+fmt.Sprintf(p.d.NoTime, `r.expires_at`)+` OR r.expires_at > ?)`, p.d.Time(p.f.AsOf))
 	return allOf(sqlCondition(alive), onlyIf(!p.f.AsOf.IsZero(), unexpired))
 }
 
-func (p Promises) filterConditions() condition {
+func (p Reservations) filterConditions() condition {
 	return allOf(equalIfSet(`r.id`, p.f.ID), equalIfSet(`r.tenant`, p.f.Tenant), equalIfSet(`r.kind`, p.f.Kind), equalIfSet(`r.covers`, p.f.On),
 		anyOf(p.d.matchesSelection(`r.covers`, p.f.Scopes), p.d.inList(`r.covers`, p.freezes)))
 }

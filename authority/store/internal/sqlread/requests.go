@@ -20,8 +20,8 @@ func ScanPosition(r Row) (c Count[store.InQueue], err error) {
 	return c, err
 }
 
-// ScanUse reads the id of a lease or a request, whether it waits, its session and its tenant.
-func ScanUse(r Row) (u store.Use, err error) {
+// ScanQuotaItem reads the id of a lease or a request, whether it waits, its session and its tenant.
+func ScanQuotaItem(r Row) (u store.QuotaItem, err error) {
 	err = r.Decode(&u.ID, &u.Waits, &u.Session, &u.Tenant)
 	return u, err
 }

@@ -161,7 +161,7 @@ func (s *stack) lockDirectory() (*filelock.Lock, error) {
 		return nil, errors.New(running + ". Use that one, or stop it first")
 	}
 	return nil, fmt.Errorf("%s, with its dashboard at https://%s. Stop it first, or use it after this line: %s",
-		running, authority.People, s.formatExport(authority))
+		running, authority.OperatorAPI, s.formatExport(authority))
 }
 
 // checkNoDaemonRuns rejects a daemon that was started by itself. Ctrl-C could not stop it, and
@@ -203,7 +203,7 @@ func (s *stack) formatGreeting(authority defaultpath.DevAuthority) string {
 		b.WriteString("and may act on another installation. Run this first, in each terminal:\n\n")
 		fmt.Fprintf(&b, "  %s\n\n", s.formatExport(authority))
 	}
-	fmt.Fprintf(&b, "The dashboard is at https://%s. Your browser will warn of its certificate.\n", authority.People)
+	fmt.Fprintf(&b, "The dashboard is at https://%s. Your browser will warn of its certificate.\n", authority.OperatorAPI)
 	fmt.Fprintf(&b, "Sign in with the token in %s.\n", authority.AdminTokenFile)
 	if s.log != nil {
 		fmt.Fprintf(&b, "Warnings are logged to %s.\n", s.log.path)

@@ -220,7 +220,7 @@ func (u *effectRun) newHoldWatcher(ctx context.Context, c *client.Client, e *cli
 	ctx, stop = context.WithCancel(ctx)
 	held, lose := context.WithCancelCause(context.Background())
 	events := make(chan client.Event, 1)
-	see := wrap.KeepLatestEvent(events)
+	see := wrap.StoreLatestEvent(events)
 	end := func(why client.Event) {
 		lose(&client.LostError{Scope: e.Scope.String(), Epoch: uint64(e.Epoch), Reason: string(why.Reason), Detail: why.Detail, Successor: why.Successor})
 	}

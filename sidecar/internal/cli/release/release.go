@@ -338,7 +338,7 @@ func (r *releaseRun) noteUnkept(text string) {
 
 // listHoldsIfReachable returns the holds of this user at the sidecar of another site. One that does not
 // respond has none, because a job must not fail for a site that it has not used.
-func (r *releaseRun) listHoldsIfReachable(ctx context.Context, c *client.Client, at cli.Place) []*pb.HoldEvent {
+func (r *releaseRun) listHoldsIfReachable(ctx context.Context, c *client.Client, at cli.SiteAddress) []*pb.HoldEvent {
 	holds, err := wrap.ListHoldsOnce(ctx, c, r.newHoldFilter())
 	if err != nil {
 		r.app.Say("the sidecar of %s does not respond, so nothing is released there", at)

@@ -165,7 +165,7 @@ func (a *acquirer) acquireOrInterrupt(ctx context.Context, c *client.Client, sig
 	}
 	answers := make(chan answer, 1)
 	go func() {
-		h, err := a.acquireInsideParent(ctx, c, client.OnEvent(wrap.KeepLatestEvent(events)))
+		h, err := a.acquireInsideParent(ctx, c, client.OnEvent(wrap.StoreLatestEvent(events)))
 		answers <- answer{h, err}
 	}()
 	p := a.newProgress()

@@ -272,7 +272,7 @@ func (q checkRequest) buildCheckRun(s scope.Scope) *checkRun {
 	lineage := "check-" + rand.Text()[:10]
 	options := []client.Option{
 		client.ToReconcile(), client.Wait(q.asked.wait), client.As(q.asked.holder.Kind, q.asked.holder.ID), client.Lineage(lineage),
-		client.Mode(lease.ModeQueue), client.OnEvent(wrap.KeepLatestEvent(q.events)),
+		client.Mode(lease.ModeQueue), client.OnEvent(wrap.StoreLatestEvent(q.events)),
 	}
 	options = append(options, job.flags.commandOptions()...)
 	check := invocation{

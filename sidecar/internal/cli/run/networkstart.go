@@ -103,7 +103,7 @@ func (n *jobNetwork) buildNetworkConfig(mode control.Mode, c command) confine.Co
 		cfg.Holds = append(cfg.Holds, confine.Hold{Hosts: hosts, Key: p.Key()})
 	}
 	cfg.Addresses = control.ParseAddresses(own)
-	for _, place := range append([]cli.Place{{At: n.app.Socket}}, n.app.SidecarRoute().Others()...) {
+	for _, place := range append([]cli.SiteAddress{{At: n.app.Socket}}, n.app.SidecarRoute().Others()...) {
 		cfg.Sidecars = append(cfg.Sidecars, func(ctx context.Context) ([]netip.AddrPort, error) { return listHoldAddresses(ctx, place.At) })
 	}
 	return cfg

@@ -93,15 +93,15 @@ func readMessageFile(a *cli.App, path string) (string, error) {
 		defer file.Close()
 		name, from = path, file
 	}
-	const largest = 2*wire.MaxLetter + 2 // in UTF-16, with its mark
+	const largest = 2*wire.MaxSiteMessage + 2 // in UTF-16, with its mark
 	raw, err := io.ReadAll(io.LimitReader(from, largest))
 	if err != nil {
 		return "", fmt.Errorf("read %s: %w", name, err)
 	}
 	text, err := textfile.Text(raw)
 	switch {
-	case len(raw) == largest || len(text) > wire.MaxLetter:
-		return "", fmt.Errorf("%s: is too large for a message of a site, which has at most %d bytes", name, wire.MaxLetter)
+	case len(raw) == largest || len(text) > wire.MaxSiteMessage:
+		return "", fmt.Errorf("%s: is too large for a message of a site, which has at most %d bytes", name, wire.MaxSiteMessage)
 	case err != nil:
 		return "", fmt.Errorf("%s: %w", name, err)
 	case strings.TrimSpace(string(text)) == "":

@@ -227,7 +227,7 @@ func followGrace(ctx context.Context, call GraceCall) *followedHold {
 		h.last.State = ownership.Uncertain
 		h.last.Scope, _ = scope.Parse(call.Listed.GetScope()) // the sidecar has checked it
 	}
-	go func() { _ = call.Client.FollowWithGrace(ctx, call.Key, KeepLatestEvent(h.events)) }() // it ends with ctx
+	go func() { _ = call.Client.FollowWithGrace(ctx, call.Key, StoreLatestEvent(h.events)) }() // it ends with ctx
 	return h
 }
 

@@ -64,7 +64,7 @@ func (f *SiteFollower) Do(ctx context.Context, socket string, send func(ctx cont
 	f.began = f.Clock.Boot()
 	for {
 		found, err := f.sendAndWatch(ctx, socket, send)
-		next, retries := f.chooseNextPlace(ctx, found, err)
+		next, retries := f.chooseNextAddress(ctx, found, err)
 		if !retries {
 			if errors.Is(err, client.ErrUnreachable) {
 				return &triedError{err, f.Route.DescribeTried()}
@@ -80,9 +80,9 @@ func (f *SiteFollower) remainingWait() time.Duration { return f.began.Add(f.Wait
 
 // finding is the result of the checks during one request.
 type finding struct {
-	searched bool       // the other sites were asked
-	owner    *cli.Place // one of them is the owner
-	frozen   bool       // the sidecar does not respond, and the wait is over
+	searched bool             // the other sites were asked
+	owner    *cli.SiteAddress // one of them is the owner
+	frozen   bool             // the sidecar does not respond, and the wait is over
 }
 
 // sendAndWatch sends the request once, and withdraws it if that is what the checks call for. A result
@@ -136,20 +136,20 @@ func (f *SiteFollower) hasOtherSites() bool {
 }
 
 // findOwner returns the other site that is the owner, or nil. After its wait, a request returns to no site.
-func (f *SiteFollower) findOwner(ctx context.Context) *cli.Place {
+func (f *SiteFollower) findOwner(ctx context.Context) *cli.SiteAddress {
 	if owner, ok := f.Route.FindOwner(ctx); ok && (f.remainingWait() > 0 || !f.Route.HasVisited(owner)) {
 		return &owner
 	}
 	return nil
 }
 
-// chooseNextPlace returns where to retry a request that has ended with err, and says so.
-func (f *SiteFollower) chooseNextPlace(ctx context.Context, found finding, err error) (cli.Place, bool) {
+// chooseNextAddress returns where to retry a request that has ended with err, and says so.
+func (f *SiteFollower) chooseNextAddress(ctx context.Context, found finding, err error) (cli.SiteAddress, bool) {
 	if other, ok := errors.AsType[*client.OtherSiteError](err); ok {
 		return f.followRefusal(ctx, other)
 	}
 	if !errors.Is(err, client.ErrUnreachable) {
-		return cli.Place{}, false
+		return cli.SiteAddress{}, false
 	}
 	if !f.hasOtherSites() {
 		return f.waitForSidecar(ctx, err)
@@ -166,12 +166,12 @@ func (f *SiteFollower) chooseNextPlace(ctx context.Context, found finding, err e
 }
 
 // waitForSidecar returns where to retry a request that has not reached a sidecar, which may be starting.
-func (f *SiteFollower) waitForSidecar(ctx context.Context, err error) (cli.Place, bool) {
+func (f *SiteFollower) waitForSidecar(ctx context.Context, err error) (cli.SiteAddress, bool) {
 	if status.Code(err) != codes.Unavailable || !cli.MayServeLater(f.Route.Current().At) || !f.pauseBeforeRetry(ctx, err) {
-		return cli.Place{}, false
+		return cli.SiteAddress{}, false
 	}
 	socket, err := filepath.Abs(f.FindSocket())
-	return cli.Place{At: socket}, err == nil
+	return cli.SiteAddress{At: socket}, err == nil
 }
 
 // pauseBeforeRetry reports whether the wait allows a retry after err, and blocks until that is due.
@@ -190,7 +190,7 @@ func (f *SiteFollower) pauseBeforeRetry(ctx context.Context, err error) bool {
 	return clock.Wait(ctx, f.Clock, retryPause) == nil
 }
 
-func (f *SiteFollower) followRefusal(ctx context.Context, other *client.OtherSiteError) (cli.Place, bool) {
+func (f *SiteFollower) followRefusal(ctx context.Context, other *client.OtherSiteError) (cli.SiteAddress, bool) {
 	now := f.Clock.Boot()
 	inTurns := f.remainingWait() > 0 && (f.Most == 0 || f.turnsUntil == 0 || now.Before(f.turnsUntil))
 	next, ok := f.Route.Redirect(other.Site, other.Error(), inTurns, f.Say)

@@ -125,7 +125,7 @@ func (s Supervisor) buildSpec(args, env []string, keep uintptr, options []func(*
 		Args:        runsupervisor.InnerArguments(keep, args),
 		Env:         addSidecarToNoProxy(env),
 		Files:       runsupervisor.StandardFiles(),
-		Keep:        keep,
+		InheritedFD: keep,
 		Inner:       true,
 		InnerPrefix: runsupervisor.InnerPrefix,
 		Terminal:    true,

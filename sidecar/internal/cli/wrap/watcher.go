@@ -386,9 +386,9 @@ func (w *Watcher) hasLeaseEnded(now boottime.Instant) bool {
 	return isHoldOver || hasPassed(w.Timeline.Hold.Deadline, now)
 }
 
-// KeepLatestEvent returns a callback that replaces the event in a channel of capacity one. Events
+// StoreLatestEvent returns a callback that replaces the event in a channel of capacity one. Events
 // must come from one goroutine.
-func KeepLatestEvent(events chan client.Event) func(client.Event) {
+func StoreLatestEvent(events chan client.Event) func(client.Event) {
 	return func(e client.Event) {
 		select {
 		case <-events:

@@ -23,7 +23,7 @@ func Read(p *plan.Plan, files []plan.File, locked []string) error {
 			return err
 		}
 		if len(docs) != 1 || cmp.Or(docs[0].Get("stages"), docs[0].Get("jobs"), docs[0].Get("steps"), docs[0].Get("extends")) == nil {
-			p.Notef(plan.Place{File: f.Name, Line: 1}, "not converted: the file is not one pipeline with `stages`, `jobs` or `steps`")
+			p.Notef(plan.Position{File: f.Name, Line: 1}, "not converted: the file is not one pipeline with `stages`, `jobs` or `steps`")
 			continue
 		}
 		all = append(all, &sourceFile{root: docs[0]})

@@ -35,7 +35,7 @@ func flattenTemplateList(list *yamltree.Node, around listItem) []listItem {
 
 // stage is a stage, or the jobs of a file without stages.
 type stage struct {
-	at           plan.Place
+	at           plan.Position
 	name         *yamltree.Node
 	ownBehavior  *yamltree.Node   // its lockBehavior
 	behavior     *yamltree.Node   // its own, or that of the pipeline

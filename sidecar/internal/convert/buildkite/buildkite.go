@@ -32,7 +32,7 @@ func Read(p *plan.Plan, files []plan.File) error {
 			return err
 		}
 		if len(docs) == 0 {
-			p.Notef(plan.Place{File: f.Name, Line: 1}, "not converted: the file is empty")
+			p.Notef(plan.Position{File: f.Name, Line: 1}, "not converted: the file is empty")
 		}
 		for _, doc := range docs {
 			steps := cmp.Or(doc.Get("steps"), doc)

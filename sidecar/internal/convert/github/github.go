@@ -28,7 +28,7 @@ func Read(p *plan.Plan, files []plan.File) error {
 			return err
 		}
 		if len(docs) != 1 || len(docs[0].Get("jobs").Entries()) == 0 {
-			p.Notef(plan.Place{File: f.Name, Line: 1}, "not converted: the file is not one workflow with `jobs`")
+			p.Notef(plan.Position{File: f.Name, Line: 1}, "not converted: the file is not one workflow with `jobs`")
 			continue
 		}
 		if err := readWorkflow(p, docs[0]); err != nil {
@@ -112,7 +112,7 @@ func readJob(p *plan.Plan, workflow, job *yamltree.Node) (plan.Member, error) {
 	return m, err
 }
 
-func newRunSpan(at plan.Place, title string, locks []plan.Lock, first, last string) plan.Span {
+func newRunSpan(at plan.Position, title string, locks []plan.Lock, first, last string) plan.Span {
 	return plan.Span{At: at, Title: title, Locks: locks, Lineage: plan.Value{Word: `"github-$GITHUB_RUN_ID"`}, First: first, Last: last}
 }
 

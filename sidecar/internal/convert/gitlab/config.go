@@ -27,7 +27,7 @@ type pipelineConfig struct {
 	plan       *plan.Plan
 	names      []string                    // the top-level keys in their order
 	entries    map[string][]*yamltree.Node // their values; a later one overrides
-	conditions []plan.Place                // the `rules` of its includes
+	conditions []plan.Position             // the `rules` of its includes
 	child      bool                        // it is a child pipeline
 	lookups    int
 	work       int

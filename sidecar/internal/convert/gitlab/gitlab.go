@@ -60,7 +60,7 @@ type reader struct {
 
 func (r *reader) readJobs() error {
 	r.noteConditionalIncludes()
-	used := map[plan.Place]bool{}
+	used := map[plan.Position]bool{}
 	for _, name := range r.jobNames() {
 		if group := r.resolveValue(name, "resource_group"); group.Exists() {
 			used[group.At] = true
@@ -81,7 +81,7 @@ func (r *reader) readJobs() error {
 }
 
 // noteUnusedGroups adds a note for each resource_group that no job has, at any depth.
-func (r *reader) noteUnusedGroups(used map[plan.Place]bool) {
+func (r *reader) noteUnusedGroups(used map[plan.Position]bool) {
 	for _, name := range r.names {
 		for n := range r.topLevelValue(name).All() {
 			isValue := n.Key == "variables" || n.Key == "inputs"

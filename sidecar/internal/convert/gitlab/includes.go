@@ -36,7 +36,7 @@ func parsePipelines(p *plan.Plan, files []plan.File) ([]*pipelineConfig, error) 
 			return nil, err
 		}
 		if len(docs) == 0 || !docs[len(docs)-1].IsMap() {
-			p.Notef(plan.Place{File: f.Name, Line: 1}, "not converted: the file is not a map of jobs")
+			p.Notef(plan.Position{File: f.Name, Line: 1}, "not converted: the file is not a map of jobs")
 			continue
 		}
 		all = append(all, &sourceFile{root: docs[len(docs)-1]}) // a document before it is the header `spec`

@@ -143,7 +143,7 @@ func (c *pipelineConfig) stagePositions() map[string]int {
 // newCancelPreviousLock returns the lock of one job for one branch or merge request. CI_JOB_NAME
 // distinguishes the copies of a parallel job. CI_PIPELINE_SOURCE keeps a schedule or a manual pipeline
 // from stopping the pipeline of the same commit.
-func newCancelPreviousLock(at plan.Place) plan.Lock {
+func newCancelPreviousLock(at plan.Position) plan.Lock {
 	ref := plan.Value{Pieces: []string{"", ""}, Word: `"${CI_MERGE_REQUEST_REF_PATH:-$CI_COMMIT_REF_NAME}"`}
 	name := plan.Name{Type: "job", Parts: []plan.Value{plan.Variable("CI_PROJECT_PATH"), ref, plan.Variable("CI_JOB_NAME"), plan.Variable("CI_PIPELINE_SOURCE")}}
 	return plan.Lock{Wants: []plan.Want{{Name: name, At: at, Setting: "interruptible"}}, Mode: lease.ModeCancelPrevious}

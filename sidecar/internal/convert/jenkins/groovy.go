@@ -24,7 +24,7 @@ const (
 type token struct {
 	kind       tokenKind
 	source     string
-	at         plan.Place
+	at         plan.Position
 	afterSpace bool     // white space precedes it
 	pieces     []string // of a string: the literal texts around its expressions
 	inner      []token  // of a bracket
@@ -38,12 +38,12 @@ func (t token) opensWith(c byte) bool { return t.kind == bracket && t.source[0] 
 type lexer struct {
 	src   string
 	pos   int
-	at    plan.Place
+	at    plan.Position
 	depth int
 }
 
 func tokenizeGroovy(f plan.File) ([]token, error) {
-	l := &lexer{src: string(f.Text), at: plan.Place{File: f.Name, Line: 1}}
+	l := &lexer{src: string(f.Text), at: plan.Position{File: f.Name, Line: 1}}
 	if strings.HasPrefix(l.src, "#!") {
 		l.skipLine()
 	}

@@ -148,7 +148,7 @@ func (r *reader) readStep(c call, in region) error {
 }
 
 // addRegionLock adds a lock around a region. One `forgeyard run` covers a single stage.
-func (r *reader) addRegionLock(at plan.Place, l plan.Lock, in region) {
+func (r *reader) addRegionLock(at plan.Position, l plan.Lock, in region) {
 	locks := l.SplitByPipeline(plan.Variable("JOB_NAME"), plan.Literal(strconv.Itoa(at.Line))) // a milestone orders the builds of one job at one place
 	if in.stages < 2 || l.SkipIfBusy {
 		r.plan.Add(plan.Job{At: at, Title: in.title, Locks: locks, Work: in.work})
@@ -177,7 +177,7 @@ func (r *reader) readDisableConcurrentBuilds(c call) {
 	r.plan.AddSpan(s, []plan.Member{stages})
 }
 
-func newBuildSpan(at plan.Place, title string, locks ...plan.Lock) plan.Span {
+func newBuildSpan(at plan.Position, title string, locks ...plan.Lock) plan.Span {
 	return plan.Span{
 		At:      at,
 		Title:   title,

@@ -42,7 +42,7 @@ func (r *reader) readLockStep(c call, in region) error {
 
 // readLockScopes returns the scopes of a lock with those of `extra`. If one of them cannot be read, it returns
 // nil and adds a note.
-func (r *reader) readLockScopes(at plan.Place, arguments map[string]expression) ([]plan.Want, error) {
+func (r *reader) readLockScopes(at plan.Position, arguments map[string]expression) ([]plan.Want, error) {
 	all, readable := listResourceArguments(arguments)
 	if !readable {
 		r.plan.Notef(at, "not converted: the resources of this lock are only known in a build")
@@ -92,7 +92,7 @@ func listResourceArguments(arguments map[string]expression) (all []map[string]ex
 }
 
 // readLockScope returns the scope of a resource or a label. It has no name if it cannot be converted.
-func (r *reader) readLockScope(at plan.Place, entry map[string]expression) (plan.Want, error) {
+func (r *reader) readLockScope(at plan.Position, entry map[string]expression) (plan.Want, error) {
 	typ := "label"
 	if e := entry[typ]; e == nil || e.isString() && slices.Equal(e[0].pieces, []string{""}) {
 		typ = "resource"
@@ -122,7 +122,7 @@ func (r *reader) readLockScope(at plan.Place, entry map[string]expression) (plan
 }
 
 // readLockTimeout returns the longest wait of a lock, or 0 if it has none.
-func (r *reader) readLockTimeout(at plan.Place, arguments map[string]expression) time.Duration {
+func (r *reader) readLockTimeout(at plan.Position, arguments map[string]expression) time.Duration {
 	n := r.readIntArgument(arguments, "timeoutForAllocateResource", 0)
 	name := cmp.Or(strings.Trim(arguments["timeoutUnit"].sourceText(), `'"`), "MINUTES")
 	unit := map[string]time.Duration{"SECONDS": time.Second, "MINUTES": time.Minute, "HOURS": time.Hour, "DAYS": 24 * time.Hour}[strings.ToUpper(name)]

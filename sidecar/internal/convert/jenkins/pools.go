@@ -12,14 +12,14 @@ import (
 
 // resource is a declared resource.
 type resource struct {
-	at     plan.Place
+	at     plan.Position
 	name   string
 	labels []string
 }
 
 // pool is the resources with one label that are not reserved.
 type pool struct {
-	at     plan.Place
+	at     plan.Position
 	size   int
 	locked bool // a Jenkinsfile names it
 }
@@ -29,19 +29,19 @@ type pools struct {
 	resources        []resource
 	labels           []string
 	byLabel          map[string]*pool
-	byName           map[string]plan.Place // the locks of single resources
-	inferredCapacity map[string]int        // the largest quantity of each label that is not declared
-	locksOfAll       map[labelAt]bool      // the locks of such labels that ask for all resources
+	byName           map[string]plan.Position // the locks of single resources
+	inferredCapacity map[string]int           // the largest quantity of each label that is not declared
+	locksOfAll       map[labelAt]bool         // the locks of such labels that ask for all resources
 }
 
 // labelAt is a label in one lock.
 type labelAt struct {
 	label string
-	at    plan.Place
+	at    plan.Position
 }
 
 func newPools() *pools {
-	return &pools{byLabel: map[string]*pool{}, byName: map[string]plan.Place{}, inferredCapacity: map[string]int{}, locksOfAll: map[labelAt]bool{}}
+	return &pools{byLabel: map[string]*pool{}, byName: map[string]plan.Position{}, inferredCapacity: map[string]int{}, locksOfAll: map[labelAt]bool{}}
 }
 
 // readDeclaredResources reads a file of configuration as code.
@@ -55,7 +55,7 @@ func (s *pools) readDeclaredResources(p *plan.Plan, f plan.File) error {
 		declared = append(declared, doc.Get("unclassified", "lockableResourcesManager", "declaredResources").List()...)
 	}
 	if len(declared) == 0 {
-		p.Notef(plan.Place{File: f.Name, Line: 1}, "not converted: the file has no unclassified.lockableResourcesManager.declaredResources")
+		p.Notef(plan.Position{File: f.Name, Line: 1}, "not converted: the file has no unclassified.lockableResourcesManager.declaredResources")
 	}
 	for _, n := range declared {
 		if reserved := n.Get("reservedBy"); reserved.Text() != "" {
@@ -82,7 +82,7 @@ func (s *pools) addResource(r resource) {
 	}
 }
 
-func (s *pools) recordLockByName(v plan.Value, at plan.Place) {
+func (s *pools) recordLockByName(v plan.Value, at plan.Position) {
 	if v.IsLiteral() {
 		s.byName[v.Pieces[0]] = at
 	}

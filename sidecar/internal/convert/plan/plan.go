@@ -16,30 +16,30 @@ type File struct {
 	Text []byte
 }
 
-// Place is a line of a file.
-type Place struct {
+// Position is a line of a file.
+type Position struct {
 	File string `json:"file"`
 	Line int    `json:"line"`
 }
 
 // String returns file:line.
-func (p Place) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
+func (p Position) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
 
 // Errorf returns an error that begins with the place.
-func (p Place) Errorf(format string, args ...any) error {
+func (p Position) Errorf(format string, args ...any) error {
 	return fmt.Errorf("%s: %s", p, fmt.Sprintf(format, args...))
 }
 
 // Note says what has another meaning after the conversion, or was not converted.
 type Note struct {
-	Place
+	Position
 	Text string `json:"text"`
 }
 
 // Want is one scope of a lock.
 type Want struct {
 	Name
-	At         Place
+	At         Position
 	Setting    string // as the system calls it
 	Capacity   int    // 0: one holder
 	Units      int    // 0: one
@@ -71,7 +71,7 @@ const (
 
 // Job is a job or a step that needs a generated command line.
 type Job struct {
-	At    Place
+	At    Position
 	Title string
 	Locks []Lock // the outermost first
 	Kind  JobKind
@@ -112,7 +112,7 @@ func (p *Plan) Add(j Job) {
 }
 
 // Notef adds a note, unless the plan has it already.
-func (p *Plan) Notef(at Place, format string, args ...any) {
+func (p *Plan) Notef(at Position, format string, args ...any) {
 	if p.notes == nil {
 		p.notes = map[Note]bool{}
 	}
@@ -132,7 +132,7 @@ func (p *Plan) sortedNotes() []Note {
 }
 
 // Priority returns the priority that is closest to that of a system, and notes the difference.
-func (p *Plan) Priority(at Place, given int) int {
+func (p *Plan) Priority(at Position, given int) int {
 	n := min(max(given, 0), waitqueue.MaxPriority)
 	if given != 0 {
 		p.Notef(at, "priority %d is --priority %d (0 to %d); each step counts as a minute of waiting, so a job that has waited longer can come first", given, n, waitqueue.MaxPriority)

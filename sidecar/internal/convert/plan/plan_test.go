@@ -86,7 +86,7 @@ func TestOverlappingRulesNeverAdmitMoreHolders(t *testing.T) {
 		{Name: group("db/prod"), Capacity: 1}, {Name: group("db/test"), Capacity: 9},
 		{Name: group("", "/eu"), Capacity: 2}, {Name: group("db/", ""), Capacity: 5},
 	} {
-		w.At = plan.Place{File: "f", Line: line + 1}
+		w.At = plan.Position{File: "f", Line: line + 1}
 		p.Add(plan.Job{Work: plan.Work{Commands: []string{"x"}}, Locks: []plan.Lock{{Wants: []plan.Want{w}, Mode: lease.ModeQueue}}})
 	}
 	r, err := p.Result()

@@ -25,7 +25,7 @@ type Policy struct {
 
 // Step is what one job has to run.
 type Step struct {
-	Place
+	Position
 	Job     string    `json:"job"`
 	Command string    `json:"command"` // for a POSIX shell
 	Env     []Setting `json:"env"`
@@ -45,8 +45,8 @@ func (p *Plan) Result() (Result, error) {
 	seen := map[[3]string]bool{} // several pipelines can include one job
 	for _, j := range p.Jobs {
 		command, env := p.buildJobCommand(j)
-		s := Step{Place: j.At, Job: j.Title, Command: command, Env: env, Text: p.System.formatStep(command, env)}
-		if key := [3]string{s.Place.String(), s.Job, s.Text}; !seen[key] {
+		s := Step{Position: j.At, Job: j.Title, Command: command, Env: env, Text: p.System.formatStep(command, env)}
+		if key := [3]string{s.Position.String(), s.Job, s.Text}; !seen[key] {
 			seen[key], r.Steps = true, append(r.Steps, s)
 		}
 	}
@@ -83,7 +83,7 @@ func (r Result) Advice() string {
 func (r Result) Jobs(prefix string) string {
 	var b strings.Builder
 	for _, s := range r.Steps {
-		fmt.Fprintf(&b, "\n# %s\n", safetext.Visible(s.Place.String()+": "+s.Job))
+		fmt.Fprintf(&b, "\n# %s\n", safetext.Visible(s.Position.String()+": "+s.Job))
 		for text := range strings.Lines(s.Text) {
 			b.WriteString(prefix + safetext.Visible(strings.TrimSuffix(text, "\n")) + "\n")
 		}

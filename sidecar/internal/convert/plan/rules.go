@@ -35,7 +35,7 @@ type Rule struct {
 type patternUsage struct {
 	Want         // the first one, with the smallest capacity
 	pattern      string
-	locations    []Place
+	locations    []Position
 	modes        []lease.Mode
 	overlapNoted bool // a note says that another rule limits some of its names
 	deployment   *Job // the first job that deploys under it; nil: none
@@ -65,7 +65,7 @@ func (p *Plan) buildRules() ([]Rule, error) {
 
 // buildCatchAllRule allows the waits and modes of all generated commands. It also matches names
 // that were shortened.
-func (p *Plan) buildCatchAllRule(first Place) Rule {
+func (p *Plan) buildCatchAllRule(first Position) Rule {
 	r := Rule{Match: p.System.scopePrefix(p.Tenant) + "*", Why: fmt.Sprintf("the longest wait of all converted jobs, the first at %s", first)}
 	longest := p.Wait
 	for _, j := range p.Jobs {

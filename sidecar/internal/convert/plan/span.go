@@ -22,7 +22,7 @@ type Member struct {
 
 // Span holds locks from the start of the first member to the end of the last one.
 type Span struct {
-	At      Place
+	At      Position
 	Title   string // what the members make up, such as "the workflow"
 	Locks   []Lock
 	Lineage Value // names one run of it

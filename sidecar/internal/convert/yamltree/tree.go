@@ -24,7 +24,7 @@ const (
 
 // Node is a text, a list or a map.
 type Node struct {
-	At    plan.Place // of its key, if it has one
+	At    plan.Position // of its key, if it has one
 	Key   string
 	Tag   string
 	kind  yaml.Kind
@@ -67,7 +67,7 @@ type expander struct {
 }
 
 func (x *expander) expandAliases(from *yaml.Node, depth int) (*Node, error) {
-	at := plan.Place{File: x.file, Line: from.Line}
+	at := plan.Position{File: x.file, Line: from.Line}
 	x.nodes += 1 + len(from.Value)/64 // a long string is as expensive to process as many nodes
 	switch {
 	case x.nodes > MaxNodes:

@@ -123,7 +123,7 @@ func (e *explanation) writeProbe() {
 		e.writeLine("probe", "none: an operator checks")
 		return
 	}
-	path, _ := p.Path.Fill(func(at route.Place) (string, bool) {
+	path, _ := p.Path.Fill(func(at route.Location) (string, bool) {
 		if at.Of == route.OfPath {
 			return e.op.Segments[at.Name], true
 		}

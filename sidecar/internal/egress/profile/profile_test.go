@@ -58,7 +58,7 @@ func requestOf(line string) route.Request {
 	r.Method, line, _ = strings.Cut(line, " ")
 	r.Path, r.Query, _ = strings.Cut(line, "?")
 	if place, value, ok := strings.Cut(with, "="); ok {
-		r.Value = func(at route.Place) (string, bool, error) { return value, at.String() == place, nil }
+		r.Value = func(at route.Location) (string, bool, error) { return value, at.String() == place, nil }
 	}
 	return r
 }

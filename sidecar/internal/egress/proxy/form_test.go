@@ -16,7 +16,7 @@ func TestAPreconditionCanBeAFieldOfAForm(t *testing.T) {
 		Name:         "merge",
 		Path:         "/merge",
 		Kind:         route.Mutation,
-		Precondition: route.Precondition{OneOf: []route.Place{{Of: route.OfForm, Name: "sha"}}},
+		Precondition: route.Precondition{OneOf: []route.Location{{Of: route.OfForm, Name: "sha"}}},
 	}}})
 	const (
 		encoded = "application/x-www-form-urlencoded; charset=utf-8"

@@ -156,10 +156,10 @@ func (c call) checkPreconditions(r *http.Request, content *body) (effect.Safety,
 		return effect.Safety(missing), nil
 	}
 	return "", badRequest(fmt.Sprintf("precondition: operation %q must name the version that it changes, in %s (%s); nothing was sent",
-		c.op.Name, formatPlaces(p.OneOf), why))
+		c.op.Name, formatLocations(p.OneOf), why))
 }
 
-func formatPlaces(of []route.Place) string {
+func formatLocations(of []route.Location) string {
 	var out []string
 	for _, p := range of {
 		out = append(out, p.String())

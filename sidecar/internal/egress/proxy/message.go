@@ -24,7 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
-// message is the part of a request or response that a route.Place can refer to.
+// message is the part of a request or response that a route.Location can refer to.
 type message struct {
 	header http.Header
 	query  string // raw
@@ -33,7 +33,7 @@ type message struct {
 
 // valueAt also reports whether there is a value. It fails if servers could read different values
 // there.
-func (m message) valueAt(at route.Place) (string, bool, error) {
+func (m message) valueAt(at route.Location) (string, bool, error) {
 	switch at.Of {
 	case route.OfHeader:
 		return singleValue(m.header.Values(at.Name))
@@ -203,7 +203,7 @@ type preview struct {
 }
 
 // valueAt is the function for route.Request.Value.
-func (p *preview) valueAt(at route.Place) (string, bool, error) {
+func (p *preview) valueAt(at route.Location) (string, bool, error) {
 	if at.Of != route.OfHeader {
 		if !p.read {
 			p.err = p.readBody()

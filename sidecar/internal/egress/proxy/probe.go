@@ -54,7 +54,7 @@ type prober struct {
 	host   string
 	header http.Header
 	// requestValues has the values that the request had.
-	requestValues map[route.Place]string
+	requestValues map[route.Location]string
 	resource      resource
 	// changed is true if something else was at the resource, or was put there, since the attempt.
 	changed atomic.Bool
@@ -116,7 +116,7 @@ func newProber(p *Proxy, c call, e effect.Effect) *prober {
 		ended:         p.cfg.Clock.Boot(),
 		op:            c.op,
 		host:          c.hostHeader(),
-		requestValues: map[route.Place]string{},
+		requestValues: map[route.Location]string{},
 	}
 }
 
@@ -161,14 +161,14 @@ func (q *prober) saveRequestValues(m message) {
 	}
 }
 
-func (q *prober) requestValue(at route.Place) (string, bool) {
+func (q *prober) requestValue(at route.Location) (string, bool) {
 	v, ok := q.requestValues[at]
 	return v, ok
 }
 
 // escapedPathValue escapes a value for the path of the probe. A segment of the original path keeps
 // its slashes.
-func (q *prober) escapedPathValue(at route.Place) (string, bool) {
+func (q *prober) escapedPathValue(at route.Location) (string, bool) {
 	if at.Of == route.OfPath {
 		v, ok := q.op.Segments[at.Name]
 		return v, ok
@@ -309,7 +309,7 @@ func (q *prober) sendProbe() (effect.Sight, error) {
 	}
 	response := message{header: resp.Header, body: func() io.Reader { return bytes.NewReader(text) }}
 	isUnreadable := false
-	responseValue := func(at route.Place) (string, bool) {
+	responseValue := func(at route.Location) (string, bool) {
 		value, found, err := response.valueAt(at)
 		if err != nil {
 			isUnreadable = true

@@ -60,7 +60,7 @@ func TestAMissingPreconditionIsRefusedBeforeAnythingIsSent(t *testing.T) {
 		Name:         "update",
 		Path:         "/**",
 		Kind:         route.Mutation,
-		Precondition: route.Precondition{OneOf: []route.Place{{Of: route.OfJSON, Name: "/metadata/resourceVersion"}}, None: []string{"0"}},
+		Precondition: route.Precondition{OneOf: []route.Location{{Of: route.OfJSON, Name: "/metadata/resourceVersion"}}, None: []string{"0"}},
 	}}})
 	const path = "/api/v1/namespaces/x/configmaps/y"
 	for _, body := range []string{

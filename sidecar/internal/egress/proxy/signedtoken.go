@@ -17,8 +17,8 @@ import (
 
 // TokenSigner has the authority sign a token that states the grant of a hold.
 type TokenSigner interface {
-	// Vouch returns the signed token, and how long it is valid from the start of the call.
-	Vouch(ctx context.Context, t ownership.Term) (token string, valid time.Duration, err error)
+	// SignToken returns the signed token, and how long it is valid from the start of the call.
+	SignToken(ctx context.Context, t ownership.Term) (token string, valid time.Duration, err error)
 }
 
 // signedToken returns the signed token of a lease, or "" for a provider that wants
@@ -85,7 +85,7 @@ func (k *tokenCache) fetchToken(t ownership.Term) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), k.timeout)
 	defer cancel()
 	now := k.clock.Boot()
-	text, valid, err := k.signer.Vouch(ctx, t)
+	text, valid, err := k.signer.SignToken(ctx, t)
 	if err != nil {
 		return "", err
 	}

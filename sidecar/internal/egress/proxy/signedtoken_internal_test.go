@@ -19,7 +19,7 @@ type countingSigner struct {
 	down bool
 }
 
-func (c *countingSigner) Vouch(context.Context, ownership.Term) (string, time.Duration, error) {
+func (c *countingSigner) SignToken(context.Context, ownership.Term) (string, time.Duration, error) {
 	if c.down {
 		return "", 0, errors.New("unreachable")
 	}

@@ -15,7 +15,7 @@ import (
 // signerFunc is the authority that a test plays.
 type signerFunc func(ownership.Term) (string, time.Duration, error)
 
-func (f signerFunc) Vouch(_ context.Context, t ownership.Term) (string, time.Duration, error) {
+func (f signerFunc) SignToken(_ context.Context, t ownership.Term) (string, time.Duration, error) {
 	return f(t)
 }
 

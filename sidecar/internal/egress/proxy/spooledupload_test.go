@@ -64,7 +64,7 @@ func TestUpload_IsSpooledIfItsBodyIsNeeded(t *testing.T) {
 		{route: fmt.Sprintf(probe, "{body:md5}"), header: "Signature"},
 	} {
 		o := withAtomicRoute()
-		o.signed = []route.Signature{{At: route.Place{Of: route.OfHeader, Name: "Signature"}}}
+		o.signed = []route.Signature{{At: route.Location{Of: route.OfHeader, Name: "Signature"}}}
 		o.routes[0] = route.Route{}
 		require.NoError(t, conffile.Parse(&o.routes[0], []byte("{name: a, path: /plan, kind: mutation, retry_safety: idempotent, "+tc.route+"}")))
 		b := setup(t, startRecorder(t, nil).addr, o)

@@ -92,7 +92,7 @@ func TestTokens_TheJobIsWarnedBeforeAnyIsLeftOut(t *testing.T) {
 	t.Parallel()
 	authority := guardtest.NewAuthority(t)
 	sign := func(t ownership.Term) (string, time.Duration, error) {
-		return authority.Vouch([]guard.Key{{Scope: t.Scope}}, guard.Mark{Epoch: t.Epoch, Lease: t.Lease}), time.Hour, nil
+		return authority.SignToken([]guard.Key{{Scope: t.Scope}}, guard.Mark{Epoch: t.Epoch, Lease: t.Lease}), time.Hour, nil
 	}
 	for _, signer := range []signerFunc{nil, sign} {
 		up := startRecorder(t, nil)

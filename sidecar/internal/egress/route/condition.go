@@ -15,14 +15,14 @@ type Request struct {
 	Query  string // as it was sent
 	// Value returns the value at a place of the header or the body. It is called only for
 	// routes with conditions. Nil means that the request has neither.
-	Value func(Place) (value string, there bool, err error)
+	Value func(Location) (value string, there bool, err error)
 }
 
-func (r Request) valueAt(at Place) (string, bool, error) {
+func (r Request) valueAt(at Location) (string, bool, error) {
 	switch {
 	case r.Value != nil:
 		return r.Value(at)
-	case at == Place{Of: OfBody, Name: Size}:
+	case at == Location{Of: OfBody, Name: Size}:
 		return "0", true, nil
 	}
 	return "", false, nil
@@ -31,7 +31,7 @@ func (r Request) valueAt(at Place) (string, bool, error) {
 // Condition limits a route to requests with a value in their header, body or path. It does not
 // hold if the value is missing or cannot be read, so the request goes on to the later routes.
 type Condition struct {
-	At      Place    `config:"at"`      // place in the request to test
+	At      Location `config:"at"`      // place in the request to test
 	Segment string   `config:"segment"` // name of a path parameter to test, instead of `at`
 	Is      []string `config:"is"`      // values that match; default: any
 	IsNot   []string `config:"is_not"`  // values that do not match
@@ -56,7 +56,7 @@ func (c Condition) String() string {
 
 func (c Condition) check(p pattern) error {
 	switch {
-	case (c.Segment == "") == (c.At == Place{}):
+	case (c.Segment == "") == (c.At == Location{}):
 		return errors.New("must have either at or segment")
 	case c.Segment != "" && !p.hasParameter(c.Segment):
 		return fmt.Errorf("segment %q: the route's path has no such name", c.Segment)

@@ -10,7 +10,7 @@ import (
 
 func TestConditionsSelectARoute(t *testing.T) {
 	t.Parallel()
-	mode := route.Place{Of: route.OfJSON, Name: "/mode"}
+	mode := route.Location{Of: route.OfJSON, Name: "/mode"}
 	table, err := route.Compile([]route.Route{
 		{Name: "try", Path: "/{area}/run", Kind: route.Read, When: []route.Condition{
 			{Segment: "area", Is: []string{"a b", "c"}}, {At: mode, Is: []string{"try"}},
@@ -33,7 +33,7 @@ func TestConditionsSelectARoute(t *testing.T) {
 		op, err := table.Classify(route.Request{
 			Method: "POST",
 			Path:   tc.path,
-			Value: func(route.Place) (string, bool, error) {
+			Value: func(route.Location) (string, bool, error) {
 				return tc.mode, tc.mode != "", tc.err
 			},
 		})
@@ -43,7 +43,7 @@ func TestConditionsSelectARoute(t *testing.T) {
 	_, err = table.Classify(route.Request{
 		Method: "POST",
 		Path:   "/other",
-		Value: func(route.Place) (string, bool, error) {
+		Value: func(route.Location) (string, bool, error) {
 			t.Error("the body was read for a route that does not match")
 			return "", false, nil
 		},
@@ -57,7 +57,7 @@ func TestConditionsAreCheckedByFieldAndValue(t *testing.T) {
 		`must have either at or segment`:                                             {},
 		`segment "b": the route's path has no such name`:                             {Segment: "b"},
 		`must not have both is and is_not`:                                           {Segment: "a", Is: []string{"x"}, IsNot: []string{"y"}},
-		`at "query:x": must be in the header or the body; use the route's key query`: {At: route.Place{Of: route.OfQuery, Name: "x"}},
+		`at "query:x": must be in the header or the body; use the route's key query`: {At: route.Location{Of: route.OfQuery, Name: "x"}},
 	} {
 		_, err := route.Compile([]route.Route{{Name: "a", Path: "/{a}", Kind: route.Read, When: []route.Condition{c}}})
 		require.EqualError(t, err, "routes[0].when[0]: "+want)

@@ -15,7 +15,7 @@ var ErrAmbiguous = errors.New("the JSON text can be read in two ways")
 // Find reads one JSON text to its end and returns the value at an OfJSON or OfKey place: a string
 // as it is, a number or boolean as written, "" for an object or array. A null counts as missing. It
 // fails with ErrAmbiguous or the decoder's error.
-func (p Place) Find(from *json.Decoder) (value string, found bool, err error) {
+func (p Location) Find(from *json.Decoder) (value string, found bool, err error) {
 	from.UseNumber()
 	path := strings.Split(p.Name, "/")[1:]
 	for i, name := range path {

@@ -33,25 +33,25 @@ const (
 // Size names the length of a body in bytes.
 const Size = "size"
 
-// Place is where a value stands in a message: "header:If-Match",
+// Location is where a value stands in a message: "header:If-Match",
 // "json:/metadata/resourceVersion".
-type Place struct {
+type Location struct {
 	Of   Of
 	Name string
 }
 
 // String is the text that UnmarshalText reads.
-func (p Place) String() string { return string(p.Of) + ":" + p.Name }
+func (p Location) String() string { return string(p.Of) + ":" + p.Name }
 
-func (p *Place) UnmarshalText(text []byte) error {
+func (p *Location) UnmarshalText(text []byte) error {
 	of, name, _ := strings.Cut(string(text), ":")
-	*p = Place{Of: Of(of), Name: name}
+	*p = Location{Of: Of(of), Name: name}
 	return p.check()
 }
 
-func (p Place) isInBody() bool { return p.Of != OfPath && p.Of != OfHeader && p.Of != OfQuery }
+func (p Location) isInBody() bool { return p.Of != OfPath && p.Of != OfHeader && p.Of != OfQuery }
 
-func (p Place) check() error {
+func (p Location) check() error {
 	switch p.Of {
 	case OfHeader, OfQuery, OfForm:
 		if p.Name != "" {
@@ -75,7 +75,7 @@ func (p Place) check() error {
 }
 
 // Template is a text with places of a request in braces. "{name}" is a parameter of the route's
-// path. All others are written like a Place.
+// path. All others are written like a Location.
 type Template struct {
 	text  string
 	parts []part
@@ -83,8 +83,8 @@ type Template struct {
 
 // part is a place, or a text between two.
 type part struct {
-	text  string
-	place Place
+	text     string
+	location Location
 }
 
 // String is the text that UnmarshalText reads.
@@ -105,37 +105,37 @@ func (t *Template) UnmarshalText(text []byte) error {
 		if !closed || inner == "" {
 			return fmt.Errorf("template %q: a brace has no name or no end", t.text)
 		}
-		place := Place{Of: OfPath, Name: inner}
+		location := Location{Of: OfPath, Name: inner}
 		if strings.Contains(inner, ":") {
-			if err := place.UnmarshalText([]byte(inner)); err != nil {
+			if err := location.UnmarshalText([]byte(inner)); err != nil {
 				return fmt.Errorf("template %q: %w", t.text, err)
 			}
 		}
-		t.parts = append(t.parts, part{place: place})
+		t.parts = append(t.parts, part{location: location})
 		rest = after
 	}
 	return nil
 }
 
-// Places lists what the template needs to know of a request.
-func (t Template) Places() []Place {
-	var out []Place
+// Locations lists what the template needs to know of a request.
+func (t Template) Locations() []Location {
+	var out []Location
 	for _, p := range t.parts {
-		if p.place.Of != "" {
-			out = append(out, p.place)
+		if p.location.Of != "" {
+			out = append(out, p.location)
 		}
 	}
 	return out
 }
 
 // Fill substitutes the values. It returns false if one is missing.
-func (t Template) Fill(value func(Place) (string, bool)) (string, bool) {
+func (t Template) Fill(value func(Location) (string, bool)) (string, bool) {
 	var b strings.Builder
 	for _, p := range t.parts {
 		text := p.text
-		if p.place.Of != "" {
+		if p.location.Of != "" {
 			var ok bool
-			if text, ok = value(p.place); !ok {
+			if text, ok = value(p.location); !ok {
 				return "", false
 			}
 		}

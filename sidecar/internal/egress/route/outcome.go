@@ -23,7 +23,7 @@ import (
 // come first, and the first rule that fits decides.
 type Outcome struct {
 	Status int            `config:"status"` // HTTP status of the response; required
-	At     Place          `config:"at"`     // place that must exist in the response
+	At     Location       `config:"at"`     // place that must exist in the response
 	Is     Template       `config:"is"`     // value at that place, with places of the request in braces; default: any
 	Has    string         `config:"has"`    // text of at least one XML element at that place, instead of `is`
 	Starts string         `config:"starts"` // beginning of the value at that place, instead of `is`
@@ -62,7 +62,7 @@ func (o Outcome) check() error {
 		return fmt.Errorf("starts %q: needs a place in at", o.Starts)
 	case o.Starts != "" && (o.Is.text != "" || o.Has != ""):
 		return fmt.Errorf("starts %q: cannot be combined with is or has", o.Starts)
-	case slices.ContainsFunc(o.Is.Places(), func(p Place) bool { return p.Of == OfPath }):
+	case slices.ContainsFunc(o.Is.Locations(), func(p Location) bool { return p.Of == OfPath }):
 		return fmt.Errorf("is %q: must not name a part of the path", o.Is)
 	}
 	return nil
@@ -77,12 +77,12 @@ func (rules Outcomes) ReadBody(status int) bool {
 
 // NeedRequestBody reports whether a rule compares a response with the body of its request.
 func (rules Outcomes) NeedRequestBody() bool {
-	return slices.ContainsFunc(rules, func(o Outcome) bool { return slices.ContainsFunc(o.Is.Places(), Place.isInBody) })
+	return slices.ContainsFunc(rules, func(o Outcome) bool { return slices.ContainsFunc(o.Is.Locations(), Location.isInBody) })
 }
 
 // Lookup returns the value at a place of a message, and whether there is one. It fails if that
 // part of the message cannot be read.
-type Lookup func(Place) (value string, there bool, err error)
+type Lookup func(Location) (value string, there bool, err error)
 
 // Judge returns the first rule that matches a response, or false. A rule that cannot read its place
 // does not match. If such a rule could have turned a 2xx into a failure, the outcome is unknown.
@@ -116,7 +116,7 @@ func (o Outcome) matches(response, request Lookup) (bool, error) {
 	if err != nil || !there || o.Is.text == "" {
 		return err == nil && there, err
 	}
-	want, known := o.Is.Fill(func(at Place) (string, bool) {
+	want, known := o.Is.Fill(func(at Location) (string, bool) {
 		value, there, err := request(at)
 		return value, there && err == nil && value != ""
 	})

@@ -27,10 +27,10 @@ const Refuse = "refuse"
 // Precondition names the version that a request changes, so that it cannot
 // change another. The zero value: nothing is asked for.
 type Precondition struct {
-	OneOf   []Place  `config:"one_of"`  // places of which one must name a version, such as `header:If-Match`
-	None    []string `config:"none"`    // values that name no version
-	Missing string   `config:"missing"` // `refuse`, or the `retry_safety` of a request that names no version; default: `refuse`
-	Source  string   `config:"source"`  // documentation that supports these values
+	OneOf   []Location `config:"one_of"`  // places of which one must name a version, such as `header:If-Match`
+	None    []string   `config:"none"`    // values that name no version
+	Missing string     `config:"missing"` // `refuse`, or the `retry_safety` of a request that names no version; default: `refuse`
+	Source  string     `config:"source"`  // documentation that supports these values
 }
 
 // Probe is how to find out what became of a request whose response is missing.
@@ -60,10 +60,10 @@ func (t Token) isSet() bool {
 func (p Probe) isSet() bool { return p.Path.text != "" }
 
 // NeedsRequestBody reports whether the probe uses the body of the request whose outcome it looks for.
-func (p Probe) NeedsRequestBody() bool { return slices.ContainsFunc(p.Needs(), Place.isInBody) }
+func (p Probe) NeedsRequestBody() bool { return slices.ContainsFunc(p.Needs(), Location.isInBody) }
 
 // NeedsRequestBody reports whether the version can be in the body.
-func (p Precondition) NeedsRequestBody() bool { return slices.ContainsFunc(p.OneOf, Place.isInBody) }
+func (p Precondition) NeedsRequestBody() bool { return slices.ContainsFunc(p.OneOf, Location.isInBody) }
 
 // Terms returns what the operation guarantees about retries.
 func (r Route) Terms() effect.Terms {
@@ -145,27 +145,27 @@ func (p Probe) check(named pattern) error {
 			return fmt.Errorf("answers[%d].says %q: must be applied, absent or differs", i, a.Says)
 		}
 		if a.At.text != "" {
-			if _, err := a.resolvePlace(func(Place) (string, bool) { return "x", true }); err != nil {
+			if _, err := a.resolveLocation(func(Location) (string, bool) { return "x", true }); err != nil {
 				return fmt.Errorf("answers[%d].at: %w", i, err)
 			}
 		}
 	}
-	for _, place := range p.Needs() {
-		if place.Of == OfPath && !named.hasParameter(place.Name) {
-			return fmt.Errorf("path: {%s}: the route's path has no such name", place.Name)
+	for _, location := range p.Needs() {
+		if location.Of == OfPath && !named.hasParameter(location.Name) {
+			return fmt.Errorf("path: {%s}: the route's path has no such name", location.Name)
 		}
 	}
 	return nil
 }
 
 // Needs lists what must be known of a request to probe for it.
-func (p Probe) Needs() []Place {
-	out := p.Path.Places()
+func (p Probe) Needs() []Location {
+	out := p.Path.Locations()
 	for _, h := range p.Headers {
-		out = append(out, h.Places()...)
+		out = append(out, h.Locations()...)
 	}
 	for _, a := range p.Answers {
-		out = append(append(out, a.At.Places()...), a.Is.Places()...)
+		out = append(append(out, a.At.Locations()...), a.Is.Locations()...)
 	}
 	return out
 }
@@ -173,13 +173,13 @@ func (p Probe) Needs() []Place {
 // Reply is the provider's response to a probe.
 type Reply struct {
 	Status int
-	Value  func(Place) (string, bool) // the value at a place of the response
+	Value  func(Location) (string, bool) // the value at a place of the response
 }
 
 // Read returns what the response to a probe shows. requestValue returns the values of the original
 // request. The first rule that needs a missing value ends the search, because a later rule may
 // match requests that this one would have caught.
-func (p Probe) Read(r Reply, requestValue func(Place) (string, bool)) effect.Sight {
+func (p Probe) Read(r Reply, requestValue func(Location) (string, bool)) effect.Sight {
 	for _, a := range p.Answers {
 		if a.Status != 0 && a.Status != r.Status {
 			continue
@@ -187,7 +187,7 @@ func (p Probe) Read(r Reply, requestValue func(Place) (string, bool)) effect.Sig
 		if a.At.text == "" {
 			return a.Says
 		}
-		at, err := a.resolvePlace(requestValue)
+		at, err := a.resolveLocation(requestValue)
 		if err != nil {
 			return effect.Unclear
 		}
@@ -202,9 +202,9 @@ func (p Probe) Read(r Reply, requestValue func(Place) (string, bool)) effect.Sig
 	return effect.Unclear
 }
 
-func (a Answer) resolvePlace(requestValue func(Place) (string, bool)) (Place, error) {
-	var p Place
-	text, ok := a.At.Fill(func(at Place) (string, bool) {
+func (a Answer) resolveLocation(requestValue func(Location) (string, bool)) (Location, error) {
+	var p Location
+	text, ok := a.At.Fill(func(at Location) (string, bool) {
 		v, ok := requestValue(at)
 		return pointerEscapes.Replace(v), ok
 	})
@@ -220,7 +220,7 @@ var pointerEscapes = strings.NewReplacer("~", "~0", "/", "~1")
 // Signature marks signed requests. Nothing may be added to them, because only the signer knows what
 // the signature covers.
 type Signature struct {
-	At     Place  `config:"at"`
-	Prefix string `config:"prefix"` // of the value; empty: any
-	Source string `config:"source"`
+	At     Location `config:"at"`
+	Prefix string   `config:"prefix"` // of the value; empty: any
+	Source string   `config:"source"`
 }

@@ -28,7 +28,7 @@ func publish(t testing.TB) route.Route {
 		Kind:         route.Mutation,
 		Safety:       effect.InspectBeforeRetry,
 		Token:        route.Token{Header: "Idempotency-Key", MaxLength: 255, Lifetime: time.Hour},
-		Precondition: route.Precondition{OneOf: []route.Place{{Of: route.OfHeader, Name: "If-Match"}}, Missing: "manual-only"},
+		Precondition: route.Precondition{OneOf: []route.Location{{Of: route.OfHeader, Name: "If-Match"}}, Missing: "manual-only"},
 		Probe: route.Probe{
 			Path:   template(t, "/{package}"),
 			Window: time.Minute,
@@ -43,8 +43,8 @@ func publish(t testing.TB) route.Route {
 }
 
 // body reads places of a JSON text.
-func body(t testing.TB, text string) func(route.Place) (string, bool) {
-	return func(p route.Place) (string, bool) {
+func body(t testing.TB, text string) func(route.Location) (string, bool) {
+	return func(p route.Location) (string, bool) {
 		v, ok, err := p.Find(json.NewDecoder(strings.NewReader(text)))
 		require.NoError(t, err)
 		return v, ok
@@ -63,7 +63,7 @@ func TestFC62_AProbeSaysWhatItsRulesName(t *testing.T) {
 	} {
 		require.Equal(t, want, probe.Read(route.Reply{Status: 200, Value: body(t, response)}, requestValue), response)
 	}
-	nothing := func(route.Place) (string, bool) { return "", false }
+	nothing := func(route.Location) (string, bool) { return "", false }
 	require.Equal(t, effect.Absent, probe.Read(route.Reply{Status: 404, Value: nothing}, requestValue))
 	require.Equal(t, effect.Unclear, probe.Read(route.Reply{Status: 503, Value: nothing}, requestValue))
 	require.Equal(t, effect.Unclear, probe.Read(route.Reply{Status: 200, Value: nothing}, nothing), "what is not known of the request is not guessed")
@@ -72,19 +72,19 @@ func TestFC62_AProbeSaysWhatItsRulesName(t *testing.T) {
 func TestAPlaceInJSON(t *testing.T) {
 	t.Parallel()
 	const text = `{"a":{"b":"text","n":12345678901234567890,"t":true,"z":null,"o":{"only":1},"l":[{"b":1}]},"c":"d"}`
-	for place, want := range map[string]string{
+	for location, want := range map[string]string{
 		"json:/a/b": "text", "json:/a/n": "12345678901234567890", "json:/a/t": "true", "json:/a/o/*": "1", "key:/a/o": "only", "json:/a/l": "", "json:/c": "d",
 		"json:/a/l/0/b": "1", "json:": "",
 	} {
-		var p route.Place
-		require.NoError(t, p.UnmarshalText([]byte(place)))
+		var p route.Location
+		require.NoError(t, p.UnmarshalText([]byte(location)))
 		got, found, err := p.Find(json.NewDecoder(strings.NewReader(text)))
-		require.NoError(t, err, place)
-		require.True(t, found, place)
-		require.Equal(t, want, got, place)
+		require.NoError(t, err, location)
+		require.True(t, found, location)
+		require.Equal(t, want, got, location)
 	}
 	for _, name := range []string{"/a/z", "/a/x", "/a/b/c", "/a/l/b", "/a/l/1", "/b"} {
-		_, found, err := route.Place{Of: route.OfJSON, Name: name}.Find(json.NewDecoder(strings.NewReader(text)))
+		_, found, err := route.Location{Of: route.OfJSON, Name: name}.Find(json.NewDecoder(strings.NewReader(text)))
 		require.NoError(t, err, name)
 		require.False(t, found, name)
 	}
@@ -95,13 +95,13 @@ func TestAPlaceInJSON(t *testing.T) {
 func TestAJSONTextThatCanBeReadInTwoWaysIsAmbiguous(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{`{"a":1,"a":2}`, `{"a":{"x":1},"a":{}}`, `{"a":1}{"a":2}`} {
-		_, _, err := route.Place{Of: route.OfJSON, Name: "/a"}.Find(json.NewDecoder(strings.NewReader(text)))
+		_, _, err := route.Location{Of: route.OfJSON, Name: "/a"}.Find(json.NewDecoder(strings.NewReader(text)))
 		require.ErrorIs(t, err, route.ErrAmbiguous, text)
 	}
-	_, _, err := route.Place{Of: route.OfKey, Name: "/a"}.Find(json.NewDecoder(strings.NewReader(`{"a":{"x":1,"y":2}}`)))
+	_, _, err := route.Location{Of: route.OfKey, Name: "/a"}.Find(json.NewDecoder(strings.NewReader(`{"a":{"x":1,"y":2}}`)))
 	require.ErrorIs(t, err, route.ErrAmbiguous, "two members are not the only one")
 	for _, text := range []string{``, `{"a":1`, `{"a"`, `metadata: yaml`} {
-		_, _, err := route.Place{Of: route.OfJSON, Name: "/a"}.Find(json.NewDecoder(strings.NewReader(text)))
+		_, _, err := route.Location{Of: route.OfJSON, Name: "/a"}.Find(json.NewDecoder(strings.NewReader(text)))
 		require.Error(t, err, text)
 	}
 }
@@ -141,7 +141,7 @@ func TestFactsAreCheckedByFieldAndValue(t *testing.T) {
 func TestPlacesAndTemplatesAreCheckedWhenTheyAreRead(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"", "If-Match", "header:", "query:", "json:a", "key:", "body:crc", "cookie:a"} {
-		require.ErrorContains(t, new(route.Place).UnmarshalText([]byte(text)), "must be header:NAME", text)
+		require.ErrorContains(t, new(route.Location).UnmarshalText([]byte(text)), "must be header:NAME", text)
 	}
 	for _, text := range []string{"/{", "/{}", "/{a", "/{json:a}"} {
 		require.ErrorContains(t, new(route.Template).UnmarshalText([]byte(text)), "template", text)

@@ -89,7 +89,7 @@ func (h *healthChecker) checkBatch(ctx context.Context, batch []lease.Record) {
 		checks.Go(func() error {
 			if h.schedule.Err() == nil && h.taken.addScope(r.Scope) {
 				defer h.taken.remove(r.Scope)
-				granted[i] = h.acquireAndReset(ctx, h.keeper, node.Ask{Scope: r.Scope, Expected: &r.Epoch})
+				granted[i] = h.acquireAndReset(ctx, h.keeper, node.ScopeRequest{Scope: r.Scope, Expected: &r.Epoch})
 			}
 			return nil
 		})

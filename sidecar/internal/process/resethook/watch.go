@@ -65,7 +65,7 @@ func (c *Runner) Watch(ctx context.Context, authority Authority, k Keeper) error
 			if taken.addScope(s) {
 				running.Go(func() {
 					defer taken.remove(s)
-					c.acquireAndReset(ctx, k, node.Ask{Scope: s})
+					c.acquireAndReset(ctx, k, node.ScopeRequest{Scope: s})
 				})
 			}
 		}
@@ -115,13 +115,13 @@ func (c *Runner) listDirtyScopes(ctx context.Context, authority Authority) []sco
 
 // acquireAndReset acquires the scope and releases it, which runs the hook. It never waits for the
 // scope. It returns the epoch of its lease, or 0 if it got none.
-func (c *Runner) acquireAndReset(ctx context.Context, k Keeper, ask node.Ask) epoch.Epoch {
+func (c *Runner) acquireAndReset(ctx context.Context, k Keeper, ask node.ScopeRequest) epoch.Epoch {
 	t, err := k.Acquire(ctx, node.Request{
-		Ask:     ask,
-		Purpose: lease.Clean,
-		UID:     uint32(os.Getuid()),
-		Binding: c.cfg.Self,
-		Holder:  node.ResetHookHolder(),
+		ScopeRequest: ask,
+		Purpose:      lease.Clean,
+		UID:          uint32(os.Getuid()),
+		Binding:      c.cfg.Self,
+		Holder:       node.ResetHookHolder(),
 	})
 	if err != nil {
 		c.logNotCleaned(ask.Scope, err)

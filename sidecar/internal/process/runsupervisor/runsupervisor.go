@@ -58,7 +58,7 @@ func runInner(args []string, spec supervise.Spec) (code int, err error) {
 	}
 	spec.Args = args[2:]
 	spec.Files = StandardFiles()
-	spec.Keep = uintptr(keep)
+	spec.InheritedFD = uintptr(keep)
 	code, err = supervise.Inner(outer, spec)
 	switch {
 	case errors.Is(err, supervise.ErrOrphaned):

@@ -27,10 +27,10 @@ type Spec struct {
 	Args  []string // program and arguments
 	Env   []string
 	Files []*os.File // standard input, output, error
-	// Keep is a descriptor that Inner and Watch keep open until they end; the command does not
+	// InheritedFD is a descriptor that Inner and Watch keep open until they end; the command does not
 	// get it. Zero means none. A reader at its other end notices the end of the last supervisor.
 	// Inner has it under the same number, so that the command gets all others of the caller.
-	Keep uintptr
+	InheritedFD uintptr
 	// SameGroup leaves the command in this process' group.
 	SameGroup bool
 	// Terminal lends the terminal of this process to the command, and keeps it from stopping either.
@@ -137,9 +137,9 @@ func (g *Group) startAndReap(path string, s Spec, started chan<- error) {
 		attr.Files = append(attr.Files, f.Fd())
 	}
 	err := g.makeCgroup(s)
-	if s.Inner && s.Keep != 0 { // no other process is started meanwhile
-		_, _ = unix.FcntlInt(s.Keep, unix.F_SETFD, 0) // it is open
-		defer unix.CloseOnExec(int(s.Keep))
+	if s.Inner && s.InheritedFD != 0 { // no other process is started meanwhile
+		_, _ = unix.FcntlInt(s.InheritedFD, unix.F_SETFD, 0) // it is open
+		defer unix.CloseOnExec(int(s.InheritedFD))
 	}
 	ignoreAgain := catchTerminalSignals()
 	if err == nil {

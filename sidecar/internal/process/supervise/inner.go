@@ -44,8 +44,8 @@ func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 		return shell.CodeOfSignal(early.(syscall.Signal)), nil
 	default:
 	}
-	if s.Keep != 0 {
-		unix.CloseOnExec(int(s.Keep))
+	if s.InheritedFD != 0 {
+		unix.CloseOnExec(int(s.InheritedFD))
 	}
 	s.SameGroup = true
 	g, err := startWithShellFallback(s)

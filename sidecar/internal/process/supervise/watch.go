@@ -55,8 +55,8 @@ func startWatcher(s Spec, dir string) (pid int, err error) {
 	}
 	defer null.Close()
 	files := []uintptr{null.Fd(), null.Fd(), null.Fd()}
-	if s.Keep != 0 {
-		files = append(files, s.Keep)
+	if s.InheritedFD != 0 {
+		files = append(files, s.InheritedFD)
 	}
 	return syscall.ForkExec(cmp.Or(s.WatcherPath, s.Path, s.Watcher[0]), append(slices.Clone(s.Watcher), dir), &syscall.ProcAttr{
 		Dir:   "/",

@@ -54,7 +54,7 @@ func Open(dataDir string) (*Store, error) {
 
 func parseName(name string) (holdID, Failure) {
 	id, query, _ := strings.Cut(name, "-")
-	fields, _ := url.ParseQuery(query) // a stray file belongs to no hold, and KeepOnly removes it
+	fields, _ := url.ParseQuery(query) // a stray file belongs to no hold, and DeleteOthers removes it
 	return holdID(id), Failure{Provider: fields.Get("provider"), Cause: Cause(fields.Get("cause"))}
 }
 
@@ -128,8 +128,8 @@ func (s *Store) removeLocked(id holdID) {
 	delete(s.failures, id)
 }
 
-// KeepOnly forgets the failures of all holds but these.
-func (s *Store) KeepOnly(keys []ownership.Key) {
+// DeleteOthers forgets the failures of all holds but these.
+func (s *Store) DeleteOthers(keys []ownership.Key) {
 	isKept := map[holdID]bool{}
 	for _, key := range keys {
 		isKept[identifyHold(key)] = true

@@ -56,7 +56,7 @@ func TestStore_RemovesTheFilesOfEndedHolds(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "stray"), nil, 0o600))
 
 	next := open(t, dir)
-	next.KeepOnly([]ownership.Key{held})
+	next.DeleteOthers([]ownership.Key{held})
 	require.Nil(t, next.Find(ended))
 	files, err := os.ReadDir(folder)
 	require.NoError(t, err)

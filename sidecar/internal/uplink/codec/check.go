@@ -10,9 +10,9 @@ func toCheckedJob(job *node.Request) *pb.Acquire {
 	if job == nil {
 		return nil
 	}
-	c := node.AcquireCommand{Asks: []node.LeaseAsk{{Ask: job.Ask}}, Purpose: job.Purpose, Wait: job.Wait, Manner: job.Manner}
+	c := node.AcquireCommand{LeaseRequests: []node.LeaseRequest{{ScopeRequest: job.ScopeRequest}}, Purpose: job.Purpose, Wait: job.Wait, BasicOptions: job.BasicOptions}
 	for _, a := range job.More {
-		c.Asks = append(c.Asks, node.LeaseAsk{Ask: a})
+		c.LeaseRequests = append(c.LeaseRequests, node.LeaseRequest{ScopeRequest: a})
 	}
 	return toAcquire(c)
 }

@@ -135,7 +135,7 @@ func toReportUses(uses []lease.Use) *pb.ReportUses {
 }
 
 func toAcquire(c node.AcquireCommand) *pb.Acquire {
-	first := c.Asks[0]
+	first := c.LeaseRequests[0]
 	out := &pb.Acquire{
 		Request:         c.Request,
 		Scope:           first.Scope.String(),
@@ -175,7 +175,7 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 	for _, s := range c.HeldDevices {
 		out.HeldDevices = append(out.HeldDevices, s.String())
 	}
-	for _, a := range c.Asks[1:] {
+	for _, a := range c.LeaseRequests[1:] {
 		out.More = append(out.More, &pb.Ask{
 			Scope:           a.Scope.String(),
 			Units:           int32(a.Units),
