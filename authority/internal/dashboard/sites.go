@@ -66,7 +66,7 @@ type domainData struct {
 	Asked domain.Pattern // the domain, or a part of it
 	All   sites.Overview
 
-	Preview *sites.Forecast // of the form that shows it; nil: the user may not decide
+	Preview *sites.Preview // of the form that shows it; nil: the user may not decide
 }
 
 func (d *Dashboard) loadDomainData(r *request) (*domainData, error) {
@@ -191,23 +191,23 @@ func siteErrorToRefusal(err error) error {
 	return err
 }
 
-// domainForecast is the dry run of the decision of a form.
-type domainForecast func(*request, *domainData) (sites.Forecast, error)
+// domainPreview is the dry run of the decision of a form.
+type domainPreview func(*request, *domainData) (sites.Preview, error)
 
 // newDomainFormHandler returns the handler of a form that needs nothing but its domain.
-func (d *Dashboard) newDomainFormHandler(template string, forecast domainForecast) handler {
+func (d *Dashboard) newDomainFormHandler(template string, preview domainPreview) handler {
 	return func(r *request) (view, error) {
-		data, err := d.loadDomainWithPreview(r, forecast)
+		data, err := d.loadDomainWithPreview(r, preview)
 		return view{Template: template, Nav: "sites", Data: data}, err
 	}
 }
 
-func (d *Dashboard) loadDomainWithPreview(r *request, forecast domainForecast) (*domainData, error) {
+func (d *Dashboard) loadDomainWithPreview(r *request, preview domainPreview) (*domainData, error) {
 	data, err := d.loadDomainData(r)
 	if err != nil {
 		return nil, err
 	}
-	found, err := forecast(r, data)
+	found, err := preview(r, data)
 	found.Rejection = r.Hide(found.Rejection)
 	data.Preview, err = toPreview(r, found, err)
 	return data, err
@@ -222,30 +222,30 @@ func (r *request) chosenSite(of *domainData) string {
 	return cmp.Or(r.Value("site"), of.Standby, first)
 }
 
-func (d *Dashboard) forecastHandover(r *request, of *domainData) (sites.Forecast, error) {
+func (d *Dashboard) previewHandover(r *request, of *domainData) (sites.Preview, error) {
 	w, err := r.parseHandoverRequest(of.Asked)
 	if err != nil {
-		return sites.Forecast{}, err
+		return sites.Preview{}, err
 	}
 	w.Site = r.chosenSite(of)
-	return d.Sites.ForecastHandover(r.Context(), r.User, w)
+	return d.Sites.PreviewHandover(r.Context(), r.User, w)
 }
 
-func (d *Dashboard) forecastCancelHandover(r *request, of *domainData) (sites.Forecast, error) {
-	return d.Sites.ForecastCancelHandover(r.Context(), r.User, string(of.Pattern))
+func (d *Dashboard) previewCancelHandover(r *request, of *domainData) (sites.Preview, error) {
+	return d.Sites.PreviewCancelHandover(r.Context(), r.User, string(of.Pattern))
 }
 
-func (d *Dashboard) forecastStandby(r *request, of *domainData) (sites.Forecast, error) {
+func (d *Dashboard) previewStandby(r *request, of *domainData) (sites.Preview, error) {
 	if of.Standby != "" {
-		return d.Sites.ForecastDismissStandby(r.Context(), r.User, string(of.Asked))
+		return d.Sites.PreviewDismissStandby(r.Context(), r.User, string(of.Asked))
 	}
-	return d.Sites.ForecastNameStandby(r.Context(), r.User, sites.DomainRequest{Pattern: string(of.Asked), Site: r.chosenSite(of)})
+	return d.Sites.PreviewNameStandby(r.Context(), r.User, sites.DomainRequest{Pattern: string(of.Asked), Site: r.chosenSite(of)})
 }
 
-func (d *Dashboard) forecastOpenDomain(r *request, of *domainData) (sites.Forecast, error) {
+func (d *Dashboard) previewOpenDomain(r *request, of *domainData) (sites.Preview, error) {
 	o := r.buildOpening(of.Asked)
 	o.Scopes = o.Scopes || !r.IsResent() // its box is ticked at first
-	return d.Sites.ForecastOpen(r.Context(), r.User, o)
+	return d.Sites.PreviewOpen(r.Context(), r.User, o)
 }
 
 // showTakeOverForm has no preview: submitTakeOver responds with the dry run.
@@ -304,7 +304,7 @@ type handoverData struct {
 }
 
 func (d *Dashboard) showHandoverForm(r *request) (view, error) {
-	of, err := d.loadDomainWithPreview(r, d.forecastHandover)
+	of, err := d.loadDomainWithPreview(r, d.previewHandover)
 	if err != nil {
 		return view{}, err
 	}

@@ -233,9 +233,9 @@ func (s *Service) changeAndDescribeDomain(ctx context.Context, p access.Operator
 	return d, err
 }
 
-// Forecast is what a decision about a domain does, found by running its rules on a copy of the state.
+// Preview is what a decision about a domain does, found by running its rules on a copy of the state.
 // The other site is not asked, so its clock and its policies can still reject the decision.
-type Forecast struct {
+type Preview struct {
 	Rejection string
 	Domains   []Domain // afterwards
 }
@@ -243,9 +243,9 @@ type Forecast struct {
 // patternRule is a rule for the pattern that an operator has typed.
 type patternRule func(domain.State, domain.Facts, domain.Pattern) (domain.Change, error)
 
-// forecastRule runs a rule without storing its result, and describes the domain that covers the pattern
+// previewRule runs a rule without storing its result, and describes the domain that covers the pattern
 // afterwards. If inner is set, it also describes the domains inside the pattern.
-func (s *Service) forecastRule(ctx context.Context, p access.Operator, text string, inner bool, decide patternRule) (out Forecast, _ error) {
+func (s *Service) previewRule(ctx context.Context, p access.Operator, text string, inner bool, decide patternRule) (out Preview, _ error) {
 	pattern, err := parseAdminPattern(p, text)
 	if err != nil {
 		return out, err
@@ -256,10 +256,10 @@ func (s *Service) forecastRule(ctx context.Context, p access.Operator, text stri
 		ch, err = decide(r.State, s.buildFacts(r), pattern)
 	}
 	if refused, ok := errors.AsType[*domain.RefusedError](err); ok {
-		return Forecast{Rejection: refused.Detail}, nil
+		return Preview{Rejection: refused.Detail}, nil
 	}
 	if errors.Is(err, domaincache.ErrWaits) {
-		return Forecast{Rejection: err.Error()}, nil
+		return Preview{Rejection: err.Error()}, nil
 	}
 	if err != nil {
 		return out, err
@@ -278,9 +278,9 @@ func (s *Service) forecastRule(ctx context.Context, p access.Operator, text stri
 // handoverSteps is how often a handover continues: it names the standby, seals the domain, and moves it.
 const handoverSteps = 3
 
-// ForecastHandover is the dry run of Handover, up to the time when no lease is left. It stops before
+// PreviewHandover is the dry run of Handover, up to the time when no lease is left. It stops before
 // that if another standby has to be dismissed first, because that needs its response.
-func (s *Service) ForecastHandover(ctx context.Context, p access.Operator, w HandoverRequest) (Forecast, error) {
+func (s *Service) PreviewHandover(ctx context.Context, p access.Operator, w HandoverRequest) (Preview, error) {
 	decide := func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		want := domain.Wanted{Pattern: pattern, Site: w.Site, By: p.Principal(), IgnorePolicies: true}
 		ch, err := state.BeginHandover(f, want)
@@ -293,37 +293,37 @@ func (s *Service) ForecastHandover(ctx context.Context, p access.Operator, w Han
 		}
 		return ch, err
 	}
-	return s.forecastRule(ctx, p, w.Pattern, false, decide)
+	return s.previewRule(ctx, p, w.Pattern, false, decide)
 }
 
-// ForecastCancelHandover is the dry run of CancelHandover.
-func (s *Service) ForecastCancelHandover(ctx context.Context, p access.Operator, text string) (Forecast, error) {
+// PreviewCancelHandover is the dry run of CancelHandover.
+func (s *Service) PreviewCancelHandover(ctx context.Context, p access.Operator, text string) (Preview, error) {
 	decide := func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.CancelHandover(f, pattern, p.Principal())
 	}
-	return s.forecastRule(ctx, p, text, false, decide)
+	return s.previewRule(ctx, p, text, false, decide)
 }
 
-// ForecastNameStandby is the dry run of NameStandby.
-func (s *Service) ForecastNameStandby(ctx context.Context, p access.Operator, w DomainRequest) (Forecast, error) {
+// PreviewNameStandby is the dry run of NameStandby.
+func (s *Service) PreviewNameStandby(ctx context.Context, p access.Operator, w DomainRequest) (Preview, error) {
 	decide := func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.NameStandby(f, domain.Wanted{Pattern: pattern, Site: w.Site, By: p.Principal()})
 	}
-	return s.forecastRule(ctx, p, w.Pattern, false, decide)
+	return s.previewRule(ctx, p, w.Pattern, false, decide)
 }
 
-// ForecastDismissStandby is the dry run of DismissStandby.
-func (s *Service) ForecastDismissStandby(ctx context.Context, p access.Operator, text string) (Forecast, error) {
+// PreviewDismissStandby is the dry run of DismissStandby.
+func (s *Service) PreviewDismissStandby(ctx context.Context, p access.Operator, text string) (Preview, error) {
 	decide := func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.Dismiss(f, pattern, p.Principal(), "")
 	}
-	return s.forecastRule(ctx, p, text, false, decide)
+	return s.previewRule(ctx, p, text, false, decide)
 }
 
-// ForecastOpen is the dry run of Open.
-func (s *Service) ForecastOpen(ctx context.Context, p access.Operator, o Opening) (Forecast, error) {
+// PreviewOpen is the dry run of Open.
+func (s *Service) PreviewOpen(ctx context.Context, p access.Operator, o Opening) (Preview, error) {
 	decide := func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.Open(f, domain.Opening{Pattern: pattern, Scopes: o.Scopes, Keys: o.Keys, By: p.Principal()})
 	}
-	return s.forecastRule(ctx, p, o.Pattern, true, decide)
+	return s.previewRule(ctx, p, o.Pattern, true, decide)
 }
