@@ -95,10 +95,10 @@ func (d *Dashboard) buildRouter() http.Handler {
 		"priority":       {d.showPriorityForm, d.submitPriority},
 
 		"handover":        {d.showHandoverForm, d.submitHandover},
-		"cancel-handover": {d.newDomainFormHandler("cancel-handover", d.forecastCancelHandover), d.submitCancelHandover},
-		"standby":         {d.newDomainFormHandler("standby", d.forecastStandby), d.submitStandby},
+		"cancel-handover": {d.newDomainFormHandler("cancel-handover", d.previewCancelHandover), d.submitCancelHandover},
+		"standby":         {d.newDomainFormHandler("standby", d.previewStandby), d.submitStandby},
 		"take-over":       {d.showTakeOverForm, d.submitTakeOver},
-		"open-domain":     {d.newDomainFormHandler("open-domain", d.forecastOpenDomain), d.submitOpenDomain},
+		"open-domain":     {d.newDomainFormHandler("open-domain", d.previewOpenDomain), d.submitOpenDomain},
 	} {
 		mux.Handle("GET /"+path, d.signedInHandler(path, f.show))
 		mux.Handle("POST /"+path, d.signedInHandler(path, f.handleSubmit))
