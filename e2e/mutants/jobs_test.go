@@ -16,7 +16,7 @@ func jobGuards() []mutant {
 			storyBreaks("job-enters-no-lease-of-its-pipeline", "I1")},
 		{"a job releases only its own leases", "sidecar/ownership/job.go", "if r.Job.Includes(job) || slices.Contains(r.Leases, lease) {", "if true {", storyBreaks("job-releases-no-lease-of-its-pipeline", "I1")},
 		{"a request with a parent enters no hold by its name", nesting, " && r.Parent == ownership.Key{}", "", node + " -run=TestFC33_ARequestWithAParent"},
-		{"a restart keeps the job of a hold", "sidecar/node/restart.go", "Job:       c.Job,", "", node + " -run=TestFC33_OnlyProven"},
+		{"a restart keeps the job of a hold", "sidecar/node/restart.go", "Job:          c.Job,", "", node + " -run=TestFC33_OnlyProven"},
 		{"a step waits for a hold that is ending", "sidecar/node/sharing.go", "if other.stage <= silencing && !r.isInside(other)", "if other.stage.isHeld() && !r.isInside(other)", node + " -run=TestAStepWithoutAWait"},
 		{"a command resumes only with the leases inside and around it", ties, "if r != other {", "if false {", storyBreaks("grace-acquire-inside", "I5")},
 		{"the acquires of a job are around its steps", ties, "n.tieToJob(r)", "", storyBreaks("grace-acquire-around", "I5")},

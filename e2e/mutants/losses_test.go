@@ -56,7 +56,7 @@ func loweringRules() []mutant {
 func replayedRowRules() []mutant {
 	const replay = "authority/internal/engine/recovery/replay.go"
 	return []mutant{
-		{"I7: a replay writes keys", replay, "Keys:     s.keys.rows,", "", storyBreaks("failover-replays-a-key", "acknowledged")},
+		{"I7: a replay writes keys", replay, "Keys:         s.keys.rows,", "", storyBreaks("failover-replays-a-key", "acknowledged")},
 		// Nodes report their effects again, so no history shows the harm.
 		{"I6: a replay writes evidence", replay, "s.applyEvidence(ch.Evidence)", "", engine + "/recovery -run=TestReplay_WritesKeysAndEvidence"},
 	}

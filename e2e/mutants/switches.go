@@ -1,6 +1,7 @@
 package mutants
 
 import (
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -22,13 +23,18 @@ func Switches(root, dir string, guards []Guard) (string, error) {
 		byFile[g.File] = append(byFile[g.File], g)
 	}
 	files := map[string]string{}
+	var problems []error
 	for file, guards := range byFile {
 		text, pkg, err := withSwitches(root, guards)
 		if err != nil {
-			return "", err
+			problems = append(problems, err)
+			continue
 		}
 		files[file] = text
 		files[path.Join(path.Dir(file), "withoutguard.go")] = fmt.Sprintf("package %s\nimport \"os\"\nvar withoutGuard = os.Getenv(%q)\n", pkg, Without)
+	}
+	if err := errors.Join(problems...); err != nil {
+		return "", err
 	}
 	return writeOverlay(root, dir, files)
 }
