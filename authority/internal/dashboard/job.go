@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
@@ -67,11 +68,9 @@ func (d *Dashboard) showJobPage(r *request) (view, error) {
 // DescribeEnd returns the detail of a request that has ended without a grant, as a sentence.
 func (j jobData) DescribeEnd() []textPart {
 	text := j.Detail
-	for _, preposition := range []string{"by ", "for "} { // the detail of a freeze, a drain or a reservation continues its reason
-		owner, continuesReason := strings.CutPrefix(j.Detail, preposition)
-		if continuesReason && slices.Contains([]string{"frozen", "drained", "reserved"}, string(j.Reason)) {
-			text = "the scope was " + string(j.Reason) + " " + preposition + actorDisplayName(owner)
-		}
+	isClosed := slices.Contains([]string{"frozen", "drained", "reserved"}, string(j.Reason))
+	if isClosed && len(j.Scopes) == 1 { // the detail then continues the reason, as in "by ann until 12:00"
+		text = "the scope was " + string(j.Reason) + " " + strings.Replace(text, access.OperatorPrefix, "", 1)
 	}
 	return markCode([]textPart{{Text: words.Sentence(text)}})
 }

@@ -38,14 +38,14 @@ func allowedProseReaders() map[string]string {
 func allowedTextComparisons() map[string]string {
 	const isCopied = "it only stores, sends or prints the text again when that has changed"
 	return map[string]string{
-		"authority/internal/coordinator/earlier.go RecordConflict": "it only leaves out an audit line that equals an earlier one",
-		"authority/internal/coordinator/quota/admit.go Settle":     "both are of the type lease.Reason",
-		"authority/internal/dashboard/audit.go isContinuedBy":      "it only shows equal lines as one row",
-		"authority/internal/engine/decide/waiting.go storeParking": isCopied,
-		"shared/lease/blockreason.go updateBlockReason":            isCopied,
-		"sidecar/node/queue.go notifyParked":                       isCopied,
-		"sidecar/node/requests.go notifyUnanswered":                isCopied,
-		"sidecar/node/session.go setSiteWaitReason":                isCopied,
+		"authority/internal/coordinator/earlierdecision.go RecordConflict": "it only leaves out an audit line that equals an earlier one",
+		"authority/internal/coordinator/quota/admit.go Settle":             "both are of the type lease.Reason",
+		"authority/internal/dashboard/audit.go isContinuedBy":              "it only shows equal lines as one row",
+		"authority/internal/engine/decide/waiting.go storeParking":         isCopied,
+		"shared/lease/blockreason.go updateBlockReason":                    isCopied,
+		"sidecar/node/queue.go notifyParked":                               isCopied,
+		"sidecar/node/requests.go notifyUnanswered":                        isCopied,
+		"sidecar/node/session.go setSiteWaitReason":                        isCopied,
 	}
 }
 

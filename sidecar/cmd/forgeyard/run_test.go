@@ -210,7 +210,7 @@ func TestHelpHasTheExitCodes(t *testing.T) {
 // declaredCodes reads the constants that the program exits with.
 func declaredCodes(t *testing.T) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile("internal/cli/exitcodes.go")
+	text, err := os.ReadFile("../../internal/cli/exitcodes.go")
 	require.NoError(t, err)
 	codes := map[string]string{}
 	for _, m := range regexp.MustCompile(`(?m)^\t(Exit\w+) += (\d+)\b`).FindAllStringSubmatch(string(text), -1) {

@@ -52,7 +52,7 @@ func unsentFields() map[string]string {
 // renamedFields have another name in the authority, by the end of their path.
 func renamedFields() map[string]string {
 	return map[string]string{
-		".Command.ID.": "CommandID", ".Acquire.Request.": "ID", ".Cancel.Request.": "ID", ".Ask.Labels.": "Any",
+		".Command.ID.": "CommandID", ".Acquire.Request.": "ID", ".Cancel.Request.": "ID", ".ScopeRequest.Labels.": "Any",
 		".More.Labels.": "Any",
 	}
 }
