@@ -191,13 +191,18 @@ func TestTables_NoneIsLeftOut(t *testing.T) {
 			headers = append(headers, regexp.MustCompile(`  +`).Split(line, -1))
 		}
 	}
-	files, err := filepath.Glob("internal/*/*.go")
-	require.NoError(t, err)
+	var files []string
+	for _, folder := range []string{"cli", "cli/*", "convert"} {
+		found, err := filepath.Glob("../../internal/" + folder + "/*.go")
+		require.NoError(t, err)
+		require.NotEmpty(t, found)
+		files = append(files, found...)
+	}
 	for _, file := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 		source, err := os.ReadFile(file)
 		require.NoError(t, err)
-		require.True(t, file == "internal/show/grid.go" || !strings.Contains(string(source), "text/tabwriter"), "%s bypasses show.Grid", file)
-		if file == "internal/operator/explain.go" { // only a pipe gets its tables
+		require.True(t, file == "../../internal/cli/show/grid.go" || !strings.Contains(string(source), "text/tabwriter"), "%s bypasses show.Grid", file)
+		if file == "../../internal/cli/operator/explain.go" { // only a pipe gets its tables
 			continue
 		}
 		for _, list := range regexp.MustCompile(`("[A-Z][A-Z ]+", )+"[A-Z][A-Z ]+"`).FindAllString(string(source), -1) {
