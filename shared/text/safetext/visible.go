@@ -2,7 +2,6 @@ package safetext
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -80,16 +79,28 @@ func ReplaceHidden(text string, replacement rune) string {
 	return out.String()
 }
 
-var escapes = regexp.MustCompile(`\\(x[0-9a-f]{2}|u[0-9a-f]{4}|U[0-9a-f]{8})`)
-
 // Unescape returns the text for which Visible may have printed this one. It leaves the escapes of control characters
 // and of invalid bytes, which no name has.
 func Unescape(text string) string {
-	return escapes.ReplaceAllStringFunc(text, func(escape string) string {
-		raw, err := strconv.Unquote(`"` + escape + `"`)
-		if err != nil || !utf8.ValidString(raw) || strings.ContainsFunc(raw, unicode.IsControl) {
-			return escape
+	var out strings.Builder
+	for text != "" {
+		if r, rest, isEscape := cutEscape(text); isEscape {
+			out.WriteRune(r)
+			text = rest
+			continue
 		}
-		return raw
-	})
+		out.WriteByte(text[0])
+		text = text[1:]
+	}
+	return out.String()
+}
+
+// cutEscape uses no regular expression, because the small supervisor links this package.
+func cutEscape(text string) (r rune, rest string, isEscape bool) {
+	if len(text) < 2 || text[0] != '\\' || !strings.ContainsRune("xuU", rune(text[1])) {
+		return 0, "", false
+	}
+	r, isRune, rest, err := strconv.UnquoteChar(text, '"')
+	isValid := err == nil && (isRune || r < utf8.RuneSelf)
+	return r, rest, isValid && !unicode.IsControl(r)
 }

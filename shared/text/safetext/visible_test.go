@@ -104,3 +104,19 @@ func TestVisible_KeepsSpelling(t *testing.T) {
 		})
 	}
 }
+
+func TestUnescape_UndoesOnlyTheEscapesOfNames(t *testing.T) {
+	t.Parallel()
+	for printed, want := range map[string]string{
+		`a\u202eb`:     "a\u202eb",
+		`\U000e0001\`:  "\U000e0001\\",
+		`\x1b[0m`:      `\x1b[0m`,
+		`\xff`:         `\xff`,
+		`C:\users\new`: `C:\users\new`,
+		"Müller":       "Müller",
+	} {
+		t.Run(printed, func(t *testing.T) {
+			require.Equal(t, want, safetext.Unescape(printed))
+		})
+	}
+}
