@@ -183,11 +183,7 @@ func TestConfineEndsTheCommandWhenTheRunIsKilled(t *testing.T) {
 		r.by = append(exectest.HideCgroups(t), r.by...)
 		p := r.startConfined(sidecartest.Start(t, slow()), `echo command $$; exec sleep 1000`)
 		pid := p.hearPID()
-		t.Cleanup(func() {
-			if t.Failed() {
-				_ = unix.Kill(pid, unix.SIGKILL) // it may have ended
-			}
-		})
+		exectest.KillAtEnd(t, pid)
 		require.NoError(t, p.cmd.Process.Kill())
 		awaitGone(t, pid)
 	})

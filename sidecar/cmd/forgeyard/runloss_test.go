@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
@@ -37,12 +38,8 @@ func (p *program) pids() map[string]int {
 		_, err := fmt.Sscan(line, &name, &pid)
 		require.NoError(p.t, err, line)
 		pids[name] = pid
+		exectest.KillAtEnd(p.t, pid)
 	}
-	p.t.Cleanup(func() {
-		for _, pid := range pids {
-			_ = unix.Kill(pid, unix.SIGKILL) // gone, if the test passed
-		}
-	})
 	return pids
 }
 

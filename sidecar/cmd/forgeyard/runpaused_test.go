@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
@@ -38,7 +39,7 @@ func TestI5_TheSidecarKillsTheCommandOfAPausedRun(t *testing.T) {
 		var earlier int
 		_, err := fmt.Sscan(p.hear(p.lines), &earlier)
 		require.NoError(t, err)
-		t.Cleanup(func() { _ = unix.Kill(earlier, unix.SIGKILL) }) // it is gone if the test has failed
+		exectest.KillAtEnd(t, earlier)
 		pids := p.pids()
 		pauseWithSupervisor(t, p, pids["command"])
 		if w.cgroup {

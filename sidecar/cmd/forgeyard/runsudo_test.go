@@ -35,7 +35,7 @@ func TestFC104_ScopeIsKeptWhileAProcessOfAnotherUserGoesOn(t *testing.T) {
 	p := startProgram(t, slices.Concat(user, []string{exectest.CopyForAll(t, self, 0o755), "run", "--socket", s.Socket, "--scope", prod, "--status-file", status, "--lock-only", "--",
 		sudo, "--reuid=0", "--regid=0", "--clear-groups", "sh", "-c", "echo command $$; exec sleep 1000"}))
 	pid := p.hearPID()
-	t.Cleanup(func() { _ = unix.Kill(pid, unix.SIGKILL) }) // gone, if the test passed
+	exectest.KillAtEnd(t, pid)
 	s.Authority.ForceRelease(parse(t, prod), "sre01", "it hangs")
 	require.Contains(t, p.hear(p.errs), "TERM to the command")
 	require.Regexp(t, `^forgeyard: processes \[.+\] have not ended 5s after KILL; end them by hand if they run as another user. acme/environment:prod is released when they are gone$`, p.hear(p.errs))

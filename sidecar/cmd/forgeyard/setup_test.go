@@ -138,6 +138,9 @@ func (p *program) end() (int, string) {
 	if err != nil && !errors.As(err, &exit) {
 		require.NoError(p.t, err)
 	}
+	if !p.cmd.ProcessState.Exited() {
+		p.t.Logf("%s: %s", p.cmd.Args[1:], p.cmd.ProcessState) // the code -1 does not name the signal
+	}
 	lines := strings.Split(strings.TrimSpace(p.stderr()), "\n")
 	return p.cmd.ProcessState.ExitCode(), lines[len(lines)-1]
 }
