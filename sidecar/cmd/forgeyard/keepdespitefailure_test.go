@@ -18,7 +18,7 @@ func TestKeepDespiteFailure_KeepsTheScopesOfARunAndRecordsNoOrdinal(t *testing.T
 	j := newSteps(t, s)
 	const run = `"$FY" run --scope $S --scope acme/migration:shop `
 	_, said := j.step(3, run+keepsFailures+` --ordinal 43 --by kim -- sh -c 'exit 3'`)
-	require.Regexp(t, "the command has failed, and .* is kept for the next job of mine until ", said)
+	require.Regexp(t, "the command has failed, and .* are kept for the next job of mine until ", said)
 	for range 2 {
 		release := released(t, s)
 		require.Equal(t, time.Hour, release.KeepFor)

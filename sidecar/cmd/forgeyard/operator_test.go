@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,7 +31,9 @@ func TestAFreezeForATenantWithoutNodesIsReported(t *testing.T) {
 	} {
 		code, _, errOut := forgeyard(t, "concurrency", "freeze", pattern, "--until", "2030-01-05", "--reason", "x", "--config", config)
 		require.Zero(t, code, errOut)
-		require.Equal(t, want, errOut)
+		note, period, _ := strings.Cut(errOut, "forgeyard: planned")
+		require.Equal(t, want, note)
+		require.Contains(t, period, "until Saturday 2030-01-05")
 	}
 }
 

@@ -34,8 +34,8 @@ func TestAMistakeInACommandOfSitesIsNamedBeforeAnybodyIsAsked(t *testing.T) {
 	require.NoError(t, os.WriteFile(large, []byte(strings.Repeat("a", wire.MaxSiteMessage+1)), 0o600))
 	for line, want := range map[string]string{
 		"handover main.go root.go --to west --reason r":        `["main.go" "root.go"]: the shell has replaced a * by the names of files`,
-		"take-over internal/cli --down-since 14:02 --reason r": "the shell has replaced a *",
-		"domains doc.go internal main.go root.go":              "the shell has replaced a *",
+		"take-over testdata/audit.txt --down-since 14:02 --reason r": "the shell has replaced a *",
+		"domains doc.go main.go root.go testdata":              "the shell has replaced a *",
 		"handover acme/* --to west --reason closer to us":      "A value with spaces needs quotes",
 		"take-over acme/* --down-since 5m ago --reason r":      "A value with spaces needs quotes",
 		"take-over acme/* --down-since lately --reason r":      `--down-since "lately"`,
