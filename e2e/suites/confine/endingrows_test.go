@@ -34,7 +34,8 @@ func listIdleTimeouts() []ending {
 		{name: "kept-alive TLS connection found reset", leaves: open, script: `keepalive https://api.shop.test:8201`},
 		{name: "HTTP2 connection closed", leaves: open, script: `NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt node -e '
 			require("http2").connect("https://api.shop.test:8102").request({":method": "POST", ":path": "/done"}).end("v41").resume()'`},
-		{name: "database session reset", leaves: open, script: `open_session db 6432; until [ -z "$(ss -Htn state established)" ]; do sleep 0.1; done`},
+		// The wrapper of ss would show the connections of the machine.
+		{name: "database session reset", leaves: open, script: `open_session db 6432; until [ -z "$(/usr/bin/ss -Htn state established)" ]; do sleep 0.1; done`},
 	}
 }
 
