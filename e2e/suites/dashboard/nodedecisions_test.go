@@ -43,7 +43,7 @@ func TestSecondRevocation_NamesTheFirst(t *testing.T) {
 	require.NotContains(t, s.mustRun("nodes", "revoke", "node-a", "--reason", "stolen"), "already")
 
 	result := v.press(form, "Revoke node-a", "reason", "sold", "name", "node-a").Text()
-	require.Regexp(t, `node-a was revoked already\.\s+Admin revoked it at .*stolen`, result)
+	require.Regexp(t, `node-a was revoked already\.\s+It was revoked by admin at .*stolen`, result)
 	require.Regexp(t, `was revoked already by person:admin on .*: sold`, s.mustRun("nodes", "revoke", "node-a", "--reason", "again"))
 }
 
