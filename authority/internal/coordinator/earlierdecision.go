@@ -147,7 +147,7 @@ func (c *Core) refuseContradictions(ctx context.Context, f UnstoredFinding, stor
 			Scope:  f.Scope.String(),
 			Lease:  outcome.Effect.Lease,
 			Epoch:  outcome.Effect.Epoch,
-			Reason: fmt.Sprintf("effect %s %s, but %s has recorded %s: %s", said.Effect, said.Outcome, outcome.By, outcome.Outcome, said.Seen),
+			Reason: fmt.Sprintf("effect %s %s: %s. But %s has recorded %s", said.Effect, said.Outcome, said.Seen, outcome.By, outcome.Outcome),
 		})
 		if err != nil {
 			return lease.Answer{}, err

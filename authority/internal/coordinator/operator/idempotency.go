@@ -166,7 +166,7 @@ func (c *Coordinator) explainUnstoredKey(ctx context.Context, p access.Operator,
 		Action: auditaction.IdempotencyContradicted,
 		Scope:  rec.Name.String(),
 		Node:   rec.Node,
-		Reason: fmt.Sprintf("attempt %s %s, but %s has recorded %s: %s", rec.Attempt, said, by, outcome, found.Seen),
+		Reason: fmt.Sprintf("attempt %s %s: %s. But %s has recorded %s", rec.Attempt, said, found.Seen, by, outcome),
 	})
 }
 
