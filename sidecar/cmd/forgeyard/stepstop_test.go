@@ -20,7 +20,10 @@ import (
 const worker = `trap "echo TERM >>$DIR/$1; $2" TERM
 echo "$1 $$"
 exec >/dev/null 2>&1
-while [ -d "$DIR" ] && [ ! -e "$DIR/$1.end" ]; do sleep 0.1 || :; done
+while [ -d "$DIR" ] && [ ! -e "$DIR/$1.end" ]; do
+	sleep 0.1 || :
+	if [ -e "$DIR/$1.ping" ]; then echo >"$DIR/$1.pong"; fi
+done
 echo ended >>"$DIR/$1"
 `
 
@@ -85,6 +88,13 @@ func (j *stoppedJob) readNotes(name string) string {
 func (j *stoppedJob) awaitTerm(name string) {
 	j.t.Helper()
 	require.Eventually(j.t, func() bool { return j.readNotes(name) != "" }, patience, 10*time.Millisecond)
+}
+
+// awaitTraps returns when a worker has run the traps of all signals that were sent to it so far.
+func (j *stoppedJob) awaitTraps(name string) {
+	j.t.Helper()
+	require.NoError(j.t, os.WriteFile(filepath.Join(j.dir, name+".ping"), nil, 0o600))
+	require.Eventually(j.t, func() bool { return j.readNotes(name+".pong") != "" }, patience, 10*time.Millisecond)
 }
 
 // finishWorker lets a worker end, and returns its notes. A shell runs the trap of a pending signal before it ends.
@@ -170,6 +180,7 @@ func TestStepStop_SendsOneTermAndThenKills(t *testing.T) {
 	j.sidecar.Run()
 	j.awaitSurvivors()
 	require.Empty(t, j.sidecar.Authority.Releases(), "the next job waits for the step")
+	j.awaitTraps("step") // the kill would hide a second TERM
 	j.sidecar.PassTime(3 * time.Minute)
 
 	awaitGone(t, j.pids["step"])
