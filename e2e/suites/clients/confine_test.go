@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -123,7 +124,7 @@ func TestAConfinedJobReachesServicesOnlyThroughTheSidecar(t *testing.T) {
 			sh := c.shellOf(t, name, uid)
 			out, err := sh("git init -q -b main shop; git -C shop -c user.name=ci -c user.email=ci@example.com commit -q --allow-empty -m first")
 			require.NoError(t, err, out)
-			out, err = sh("true", run...)
+			out, err = sh("true", slices.Concat(run, []string{"--lock-only"})...)
 			require.EqualError(t, err, "exit status 117", out)
 			require.Contains(t, out, "`forgeyard run --confine`")
 			t.Logf("without --confine: %v\n%s", err, out)

@@ -68,7 +68,8 @@ const (
 	twoPauses = `echo "$FORGEYARD_EPOCH"; read -r line; sh -ec "$1" </dev/null 2>&1; printf '\n` + exitMark + `%d\n' $?; read -r line; exit 0`
 )
 
-// startJob returns when the job holds the scope.
+// startJob returns when the job holds the scope. It has a lock alone, so that only the proxy can refuse its client.
+// Under the fence of a paused run, the client would get no connection at all.
 func (s *stack) startJob(t *testing.T, script string) *job {
 	t.Helper()
 	theirIn, in, err := os.Pipe()
@@ -83,7 +84,7 @@ func (s *stack) startJob(t *testing.T, script string) *job {
 		Name: "run",
 		Path: s.Forgeyard(),
 		Dir:  logs,
-		Args: []string{"run", "--socket", s.sidecar.Socket, "--scope", scope, "--wait", waitTimeout.String(), "--", "sh", "-c", twoPauses, "sh", script},
+		Args: []string{"run", "--lock-only", "--socket", s.sidecar.Socket, "--scope", scope, "--wait", waitTimeout.String(), "--", "sh", "-c", twoPauses, "sh", script},
 		Prepare: func(cmd *exec.Cmd) {
 			cmd.Dir = s.site.work
 			cmd.Env = s.site.env
