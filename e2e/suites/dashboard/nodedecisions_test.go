@@ -60,7 +60,7 @@ func TestSecondDrain_NamesTheFirst(t *testing.T) {
 	code, log := s.RunAsOperator("drain", prod, "--cause", "other", "--reason", "again")
 	require.NotZero(t, code)
 	require.Regexp(t, `nothing was changed: it was drained already by person:admin on .*no console`, log)
-	require.NotContains(t, log, "reservation-conflict")
+	require.Contains(t, log, "reservation-conflict", "scripts read the code")
 }
 
 func TestRestartedAuthority_CallsNoNodeSilent(t *testing.T) {

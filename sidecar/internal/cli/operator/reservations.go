@@ -11,14 +11,11 @@ import (
 
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/text/cmdline"
 	"github.com/forgeyard/concurrency/shared/text/timetext"
@@ -201,22 +198,8 @@ func createReservation(a *cli.App, ctx context.Context, r *pb.CreateReservationR
 		if err == nil {
 			warnIfTenantHasNoNode(a, ctx, c, on)
 		}
-		if r.GetKind() == string(reservation.Drain) {
-			err = withoutConflictCode(err)
-		}
 		return made, made.GetReservation(), err
 	})
-}
-
-// withoutConflictCode drops the code from the message of a repeated drain, which says the cause in words.
-// The status and its details stay, so the exit code does too.
-func withoutConflictCode(err error) error {
-	if status.Code(err) != codes.Aborted {
-		return err
-	}
-	rejection := status.Convert(err).Proto()
-	rejection.Message = strings.Replace(rejection.GetMessage(), ": "+string(lease.ReservationConflict)+": ", ": ", 1)
-	return status.ErrorProto(rejection)
 }
 
 func newRenewReservationCommand(a *cli.App) *cobra.Command {
