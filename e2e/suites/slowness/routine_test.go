@@ -79,7 +79,7 @@ func playRoutine(t *testing.T, bin string) string {
 	running.Wait()
 
 	f.awaitScrapes()
-	f.mustRun(ciUser, "forgeyard", "run", "--scope", scopePrefix+"last", "--wait", waitTimeout.String(), "--", "true")
+	f.mustRun(ciUser, "forgeyard", "run", "--lock-only", "--scope", scopePrefix+"last", "--wait", waitTimeout.String(), "--", "true")
 	assert.False(t, hasEnded(f.bystanderJob), "the long job is lost: %s", f.bystanderJob.Tail())
 	fired := f.listPastCriticalAlerts("firing")
 	assert.Empty(t, fired, "critical alerts")
