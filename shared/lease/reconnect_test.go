@@ -19,7 +19,8 @@ func TestIsReconnecting_LastsOnlyForTheFirstSecondsOfAReplica(t *testing.T) {
 	}{
 		"just after the start":       {ttl: 15 * time.Second, renewed: -time.Minute, now: 4 * time.Second, want: true},
 		"a whole ttl later":          {ttl: 5 * time.Second, renewed: -time.Minute, now: 5 * time.Second},
-		"later, with a long ttl":     {ttl: time.Minute, renewed: -time.Hour, now: 15 * time.Second},
+		"later, with a long ttl":     {ttl: time.Minute, renewed: -2 * time.Minute, now: 15 * time.Second},
+		"silent for an hour before":  {ttl: 15 * time.Second, renewed: -time.Hour, now: time.Second},
 		"renewed since the start":    {ttl: 15 * time.Second, renewed: time.Second, now: 4 * time.Second},
 		"its session has been ended": {ttl: 15 * time.Second, renewed: -time.Minute, now: time.Second, end: lease.SessionRevoked},
 	} {
