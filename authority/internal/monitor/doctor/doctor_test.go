@@ -68,11 +68,11 @@ func TestAHealthyAuthorityIsQuiet(t *testing.T) {
 		b.Engine.Close()
 		require.NoError(t, b.store.Close())
 		next := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.5.0"})
+		next.engine.boot.Store(int64(-time.Minute)) // back to the moment of its start
 		next.doctor.core.Engine = next.Engine
 		next.requireNoFindings()
 		require.Len(t, next.runChecks().Replicas, 1)
 
-		next.Register("node-b", "forgeyard-sidecar/v1.5.0")                                           // a transaction, in which the engine reads its clock again
 		next.doctor.core.Engine, next.doctor.carried.pause = longUp{next.Engine, next.engine}, span{} // and nothing changes after the pause
 		require.Equal(t, map[string]Severity{"unreconciled": Warning, "orphaned-waiters": Warning, "renewals": Warning}, failingChecks(next.runChecks()))
 	})
