@@ -65,9 +65,8 @@ func (r *responseRecorder) hasReceived(text string) bool {
 	return bytes.Contains(r.received.Bytes(), []byte(text))
 }
 
-// This test must not be parallel. Behind the recorder, the sidecar takes the test process for the caller, and the
-// programs of other tests for the processes of its command. Those were killed.
 func TestSteps_ReceiveNoHoldOfAnotherJob(t *testing.T) {
+	t.Parallel()
 	const otherScope = "acme/environment:of-another-job"
 	s := sidecartest.Start(t, slow())
 	newSteps(t, s).acquire("--for 1h --scope " + otherScope)

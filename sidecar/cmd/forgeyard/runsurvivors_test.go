@@ -64,3 +64,20 @@ func TestI5_Survivors_AReleaseByAnotherProcessWaitsForTheCommand(t *testing.T) {
 		require.Equal(t, cli.ExitLost, code, line)
 	})
 }
+
+// It is not parallel, because the test process is the relay: a failure would kill the programs of other tests.
+func TestEffect_KillsNoChildOfARelay(t *testing.T) {
+	s := sidecartest.Start(t, slow())
+	relay := startResponseRecorder(t, s.Socket)
+	p := startEffect(t, s, hold(t, s), []string{"--socket", relay.socket}, "sh", "-c", "echo command $$; exec sleep 1000")
+	command := p.hearPID()
+	bystander := startProgram(t, []string{"sh", "-c", "echo bystander $$; exec sleep 1000"}).hearPID()
+
+	s.Authority.ForceRelease(parse(t, prod), "sre01", "it hangs")
+	code, line := p.end()
+	released(t, s)
+
+	require.Equal(t, cli.ExitLost, code, line)
+	require.True(t, ended(command))
+	require.False(t, ended(bystander), "another child of the relay was killed")
+}

@@ -67,8 +67,9 @@ func withWork(ctx context.Context, b node.Binding, r *pb.WorkRequest) (node.Bind
 	if b.Stream {
 		b = newStreamBinding(peer, b)
 	}
+	isBoundToClient := b.Stream || (b.PID == peer.PID && !peer.IsRelay)
 	switch supervised := r.GetSupervised() && b.Work != ""; {
-	case supervised && b.PID != peer.PID && !b.Stream:
+	case supervised && !isBoundToClient:
 		return b, &inputError{"supervised", "true", "must come from the process that the hold is bound to"}
 	case !supervised:
 		b.Supervised, b.Spared = false, ""
@@ -111,7 +112,7 @@ func newStreamBinding(peer Peer, before node.Binding) node.Binding {
 		Client:           before.Client,
 		SilenceNeedsFree: before.SilenceNeedsFree,
 	}
-	if b.Work != "" && peer.StartTime != 0 {
+	if b.Work != "" && peer.showsCommand() {
 		b.PID, b.StartTime = peer.PID, peer.StartTime
 	}
 	if b.PID == before.PID && b.StartTime == before.StartTime { // another process has other children

@@ -29,6 +29,7 @@
 //   - A retried call gets its first result, also after its hold has ended and after a restart
 //     (TestI7_ALateRetryOfAnAcquireTakesNoNewLease, TestI7_ARetriedReleaseGetsItsFirstResult).
 //   - KillCommand signals only descendants of exactly the caller (TestFC104_NoChildOfAReusedPidIsKilled).
+//   - The children of a relay of the socket are not killed for the Go client behind it (TestEffect_KillsNoChildOfARelay).
 //   - SearchProcesses finds a command below its caller, and after the end of that caller by its environment
 //     (TestI5_SearchProcesses_FindsWhatCannotBeKilled).
 //   - During a stop, a new job waits for the next process, and a part of a running one is served

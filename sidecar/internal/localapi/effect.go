@@ -43,7 +43,7 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 		return nil, toStatus(err)
 	}
 	var kill func()
-	if r.GetSupervised() {
+	if r.GetSupervised() && peer.showsCommand() {
 		by = withSupervision(by)
 		kill = v.s.newEffectKiller(by, held.Term)
 	}

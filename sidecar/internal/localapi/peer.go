@@ -28,6 +28,7 @@ type Peer struct {
 	UID       uint32
 	StartTime uint64 // of the process, read when it connected; 0: it was gone, or is not visible
 	Name      string // of its program, read when it connected
+	IsRelay   bool   // it relays the socket for the client, as ssh and socat do
 }
 
 type peerKey struct{}
@@ -58,6 +59,28 @@ func readPeer(fd int) (Peer, error) {
 	}
 	process, _ := observe.IdentifyPeer(fd, int(cred.Pid)) // of one that is gone or hidden, the user is still known
 	return Peer{PID: int(cred.Pid), UID: cred.Uid, StartTime: process.StartTime, Name: process.Name()}, nil
+}
+
+// withClientPID notes whether the peer only relays the socket for the client with this pid.
+func withClientPID(ctx context.Context, clientPID int) context.Context {
+	peer, err := peerFromContext(ctx)
+	if err != nil {
+		return ctx
+	}
+	peer.IsRelay = peer.isRelayOf(clientPID)
+	return context.WithValue(ctx, peerKey{}, peer)
+}
+
+// showsCommand reports whether the children of the peer are the command that the client starts.
+func (p Peer) showsCommand() bool { return p.StartTime != 0 && !p.IsRelay }
+
+// isRelayOf reports whether the peer is known to be another process than the client with this pid.
+func (p Peer) isRelayOf(clientPID int) bool {
+	if clientPID == 0 || clientPID == p.PID {
+		return false
+	}
+	pids := observe.NamespacePIDs(p.PID)
+	return len(pids) > 0 && pids[len(pids)-1] != clientPID
 }
 
 // errNoPeer says that the kernel did not name the caller.

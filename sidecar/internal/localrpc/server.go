@@ -57,7 +57,7 @@ func Upgrade(w http.ResponseWriter, r *http.Request) (conn net.Conn, unread io.R
 	if r.Header.Get("Upgrade") != protocol {
 		w.Header().Set("Upgrade", protocol)
 		http.Error(w, "this path is for the Go client", http.StatusUpgradeRequired)
-		return nil, nil, errors.New("line: no upgrade")
+		return nil, nil, errors.New("the request asks for no upgrade")
 	}
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"strconv"
 )
 
 var (
@@ -15,12 +17,24 @@ var (
 	errNoResponse  = errors.New("the connection has ended without a response")
 )
 
-// The first bytes of a connection.
-const (
-	upgradeRequest = "GET " + Path + " HTTP/1.1\r\nHost: sidecar\r\nConnection: Upgrade\r\nUpgrade: " + protocol + "\r\n\r\n"
-	// http2Preface ends with empty settings (RFC 9113, 3.4).
-	http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
-)
+// pidHeader has the pid of the client, in its own namespace.
+const pidHeader = "Forgeyard-Pid"
+
+// upgradeRequest is the first thing that a client sends.
+var upgradeRequest = "GET " + Path + " HTTP/1.1\r\n" +
+	"Host: sidecar\r\n" +
+	"Connection: Upgrade\r\n" +
+	"Upgrade: " + protocol + "\r\n" +
+	pidHeader + ": " + strconv.Itoa(os.Getpid()) + "\r\n\r\n"
+
+// http2Preface ends with empty settings (RFC 9113, 3.4).
+const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+
+// ClientPID returns the pid that the client of an upgrade request has in its own namespace, or 0 if it names none.
+func ClientPID(r *http.Request) int {
+	pid, _ := strconv.Atoi(r.Header.Get(pidHeader)) // 0 after an error
+	return pid
+}
 
 // dialAndUpgrade returns a connection that carries frames, or errOlderServer.
 //

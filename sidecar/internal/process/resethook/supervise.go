@@ -21,7 +21,7 @@ const selfExe = "/proc/self/exe"
 const watchArgument = "watch"
 
 // errUsage says that Supervise was not called by a Runner.
-var errUsage = errors.New("cleaner: a supervisor's arguments are a pid and a command")
+var errUsage = errors.New("resethook: a supervisor's arguments are a pid and a command")
 
 // Supervise is the main function of the supervisor process. args are the pid of the Runner's
 // process and the hook. It returns the hook's exit code when none of its processes is left. TERM
