@@ -46,8 +46,8 @@ type Entry struct {
 	Tied epoch.Generation `json:"tied,omitempty"` // Row.Tied, so that both sites alarm
 
 	Request RequestKind `json:"wish,omitempty"`  // in a request
-	Nonce   string      `json:"nonce,omitempty"` // of a request with a Wish, and of the response to it
-	Waits   string      `json:"waits,omitempty"` // why a Wish has no response yet
+	Nonce   string      `json:"nonce,omitempty"` // of a message with a Request, and of the response to it
+	Waits   string      `json:"waits,omitempty"` // why a Request has no response yet
 }
 
 // Ask returns the request for another site. Asking stores nothing. With all, it also asks anew for

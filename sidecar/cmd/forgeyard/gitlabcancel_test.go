@@ -21,7 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
-// The forms in which the runner starts a stage, which is the file $STAGE. The sources are in internal/cijob/doc.go.
+// The forms in which the runner starts a stage, which is the file $STAGE. Package cijob lists the sources.
 const (
 	withSu    = `exec su -s /bin/bash nobody -c "bash -l" <"$STAGE"`
 	withoutSu = `exec perl -e 'setpgrp; exec "bash", "-l"' <"$STAGE"`

@@ -23,9 +23,8 @@
 //     (TestAnAnswerOfAnotherKindDecidesNothing).
 //   - An authority that is more than one release behind gets no command, and callers are told to upgrade it
 //     (TestRegister_RefusesAnAuthorityThatIsTooOld).
-//   - A request that the connected authority would not understand in full is refused here at once,
-//     and so is the response of a newer authority. The reason names the side to upgrade
-//     (TestWhatAnOlderAuthorityWouldIgnoreIsNotSent,
+//   - If an older authority refuses a request, or the response of a newer one is unknown here, the
+//     reason names the side to upgrade (TestAcquire_ReportsTheRefusalOfAnOlderAuthority,
 //     TestAnAnswerOfANewerAuthorityNamesTheSidecarAsTheOlderSide).
 //   - Effects are sent with heartbeats, and count as accepted only when the response says so
 //     (TestI6_EffectsAreTakenOnlyWhenTheAnswerSaysSo).
