@@ -16,7 +16,7 @@ type Record struct {
 	Commits    int64            `json:"commits"` // the row of the replica has at least as many
 	Generation epoch.Generation `json:"generation"`
 	At         time.Time        `json:"at"`      // by the clock of the database
-	Longest    time.Duration    `json:"longest"` // see store.Standing
+	Longest    time.Duration    `json:"longest"` // see store.ReplicaStatus
 }
 
 // markerComparison is what the restore marker shows about a database.

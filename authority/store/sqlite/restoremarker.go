@@ -29,7 +29,7 @@ type restoreMarker struct {
 	Incarnation int64            `json:"incarnation"`
 	Generation  epoch.Generation `json:"generation"`
 	Renewals    int64            `json:"renewals"` // the file has at least as many
-	Longest     time.Duration    `json:"longest"`  // see store.Standing
+	Longest     time.Duration    `json:"longest"`  // see store.ReplicaStatus
 	// Starting: the file may not have reached Incarnation yet.
 	Starting bool `json:"starting,omitempty"`
 	// WrittenAt tells `recover` whether the marker may be older than a lost store.

@@ -167,6 +167,9 @@ func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachRe
 
 // findJobSteps leaves out a root that the sidecar cannot see. The hold still ends with its job.
 func findJobSteps(ctx context.Context, pid int32) node.JobSteps {
+	if peer, _ := peerFromContext(ctx); peer.IsRelay { // here the pid may be that of an unrelated process
+		return node.JobSteps{IsDeclared: true}
+	}
 	root, _ := findProcessToWatch(ctx, int(pid)) // zero after an error
 	return node.JobSteps{IsDeclared: true, RootPID: root.PID, RootStart: root.StartTime}
 }

@@ -29,3 +29,12 @@ func TestOnlyAnAncestorMayBeWatchedAcrossUsers(t *testing.T) {
 	_, err = findProcessToWatch(ctx, child.Process.Pid)
 	require.ErrorContains(t, err, "must be a process of the same user")
 }
+
+func TestFindJobSteps_HasNoRootBehindARelay(t *testing.T) {
+	t.Parallel()
+	direct := context.WithValue(t.Context(), peerKey{}, selfPeer())
+	relayed := withClientPID(direct, os.Getpid()+1)
+
+	require.Equal(t, os.Getppid(), findJobSteps(direct, int32(os.Getppid())).RootPID)
+	require.Zero(t, findJobSteps(relayed, int32(os.Getppid())).RootPID)
+}

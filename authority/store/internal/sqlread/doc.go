@@ -8,7 +8,7 @@
 // # Guarantees
 //
 //   - A record that a store has written is read back unchanged, with its times in UTC (package
-//     storetest, which both stores run; TestStores_KeepEveryField in package store).
+//     storetest, which both stores run; TestStores_DropTheSameFields in package store).
 //
 // Not guaranteed: that the result of a scan function means anything when its error is not nil.
 //
