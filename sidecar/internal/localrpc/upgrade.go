@@ -20,15 +20,17 @@ var (
 // pidHeader has the pid of the client, in its own namespace.
 const pidHeader = "Forgeyard-Pid"
 
-// upgradeRequest is the first thing that a client sends.
-var upgradeRequest = "GET " + Path + " HTTP/1.1\r\n" +
-	"Host: sidecar\r\n" +
-	"Connection: Upgrade\r\n" +
-	"Upgrade: " + protocol + "\r\n" +
-	pidHeader + ": " + strconv.Itoa(os.Getpid()) + "\r\n\r\n"
-
 // http2Preface ends with empty settings (RFC 9113, 3.4).
 const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+
+// upgradeRequest returns the first thing that a client sends.
+func upgradeRequest() string {
+	return "GET " + Path + " HTTP/1.1\r\n" +
+		"Host: sidecar\r\n" +
+		"Connection: Upgrade\r\n" +
+		"Upgrade: " + protocol + "\r\n" +
+		pidHeader + ": " + strconv.Itoa(os.Getpid()) + "\r\n\r\n"
+}
 
 // ClientPID returns the pid that the client of an upgrade request has in its own namespace, or 0 if it names none.
 func ClientPID(r *http.Request) int {
@@ -41,7 +43,7 @@ func ClientPID(r *http.Request) int {
 // A server that speaks only HTTP/2 may close the connection without a response, and so does one that
 // is killed. It counts as older only if it then responds to HTTP/2, and still not to the upgrade.
 func (c *Client) dialAndUpgrade(ctx context.Context) (net.Conn, *bufio.Reader, error) {
-	conn, in, err := c.dialAndSend(ctx, upgradeRequest, readUpgradeResponse)
+	conn, in, err := c.dialAndSend(ctx, upgradeRequest(), readUpgradeResponse)
 	if !errors.Is(err, errNoResponse) {
 		return conn, in, err
 	}
@@ -49,7 +51,7 @@ func (c *Client) dialAndUpgrade(ctx context.Context) (net.Conn, *bufio.Reader, e
 		return nil, nil, err
 	}
 	conn.Close()
-	if conn, in, err = c.dialAndSend(ctx, upgradeRequest, readUpgradeResponse); errors.Is(err, errNoResponse) {
+	if conn, in, err = c.dialAndSend(ctx, upgradeRequest(), readUpgradeResponse); errors.Is(err, errNoResponse) {
 		err = errOlderServer
 	}
 	return conn, in, err
