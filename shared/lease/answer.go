@@ -119,6 +119,9 @@ type Answer struct {
 	Delegate time.Duration `json:"delegate,omitempty"`
 }
 
+// ReasonAndDetail returns the detail with its reason in front, as in "frozen: by ann until 12:00".
+func (a Answer) ReasonAndDetail() string { return string(a.Reason) + ": " + a.Detail }
+
 // Summary describes the holder of a scope, and whether it is alive, for a caller whose
 // request was refused (FC-85).
 type Summary struct {

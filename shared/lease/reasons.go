@@ -39,6 +39,9 @@ type reasonTraits struct {
 	WaitsForSite bool
 	// PausesKeys: an idempotency key may be running where the authority cannot see it, so its caller retries.
 	PausesKeys bool
+
+	// DetailOmitsCause: the detail only says by whom and until when, so a message must name the reason too.
+	DetailOmitsCause bool
 }
 
 // Reasons returns what is true of each reason. The caller must not change the result. It is exported because
@@ -69,11 +72,11 @@ var reasons = map[Reason]reasonTraits{
 	// The scope is closed.
 	ScopeBlocked:      {AcquireCodes: whileClosed, HoldReason: "blocked", NeedsOperator: true, FollowsLease: true, MayAllowCheck: true},
 	ScopeQuarantined:  {AcquireCodes: whileClosed, HoldReason: "blocked", NeedsOperator: true, FollowsLease: true},
-	ScopeFrozen:       {AcquireCodes: whileClosed, NeedsOperator: true},
-	ScopeDrained:      {AcquireCodes: whileClosed, NeedsOperator: true},
+	ScopeFrozen:       {AcquireCodes: whileClosed, NeedsOperator: true, DetailOmitsCause: true},
+	ScopeDrained:      {AcquireCodes: whileClosed, NeedsOperator: true, DetailOmitsCause: true},
 	ScopeCleaning:     {AcquireCodes: whileClosed, ReopensItself: true, FollowsLease: true, IsContentionIfWaiting: true},
 	ScopeReopening:    {AcquireCodes: whileClosed, ReopensItself: true, MayAllowCheck: true},
-	ScopeReserved:     {AcquireCodes: whileClosed, ReopensItself: true},
+	ScopeReserved:     {AcquireCodes: whileClosed, ReopensItself: true, DetailOmitsCause: true},
 	ReservationNotDue: {AcquireCodes: whileClosed, ReopensItself: true},
 
 	// The request waits for a keep, and lets others pass.

@@ -76,7 +76,7 @@ func (k *Keeper) GiveBackOnce(ctx context.Context, commandID string, c node.Give
 	case a.Code == lease.Rejected && a.Reason == lease.ForeignTenant, a.Reason == lease.KeyConflict, a.Reason == lease.CommandTooOld:
 		return a, &node.MalformedError{Detail: a.Detail}
 	case a.Code == lease.Rejected && a.Reason == lease.NotAllowed:
-		return a, &node.MalformedError{Reason: ownership.Refused, Detail: string(a.Reason) + ": " + a.Detail}
+		return a, &node.MalformedError{Reason: ownership.Refused, Detail: a.ReasonAndDetail()}
 	case a.Code == lease.Rejected && a.Reason != lease.OtherSite: // for its session, which the sidecar renews or replaces by itself
 		return a, fmt.Errorf("give %s back: %w: %s", c.Scope, ErrUnreachable, a.Detail)
 	}
@@ -99,7 +99,7 @@ func (k *Keeper) DrainDevice(ctx context.Context, c node.DrainCommand) error {
 	case a.Reason == lease.SessionExpired || a.Reason == lease.Handover:
 		return fmt.Errorf("take %s offline: %w: %s", c.Scope, ErrUnreachable, a.Detail)
 	case a.Code == lease.Rejected:
-		return &node.MalformedError{Detail: string(a.Reason) + ": " + a.Detail}
+		return &node.MalformedError{Detail: a.ReasonAndDetail()}
 	}
 	return nil
 }

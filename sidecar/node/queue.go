@@ -136,8 +136,8 @@ func (n *queue) applyQueueStatus(r *request, s *QueueStatus) {
 // describeQueued returns why a request waits. The detail of a reservation, freeze or drain only says by whom and
 // until when, so it gets its cause, as in a refusal.
 func describeQueued(a *lease.Answer) string {
-	if slices.Contains([]lease.Reason{lease.ScopeReserved, lease.ScopeFrozen, lease.ScopeDrained}, a.Reason) {
-		return string(a.Reason) + ": " + a.Detail
+	if lease.Reasons()[a.Reason].DetailOmitsCause {
+		return a.ReasonAndDetail()
 	}
 	return a.Detail
 }

@@ -104,7 +104,7 @@ func (n *requests) failAsRevoked(r *request, revocation string) {
 // with the time that it has waited, so that many rejected requests put little load on the
 // authority.
 func (n *requests) handleRateLimited(r *request, a *lease.Answer) {
-	detail := string(a.Reason) + ": " + a.Detail
+	detail := a.ReasonAndDetail()
 	left := r.startedAt.Add(r.Wait).Sub(n.now.Boot)
 	for _, h := range r.holds {
 		h.term.RetryAt = n.fromNow(a.RetryAfter)

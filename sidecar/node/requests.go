@@ -464,7 +464,7 @@ func (n *requests) retryCheck(r *request, a *lease.Answer) {
 	r.waitCause = a.Reason
 	detail := a.Detail
 	if a.Reason != lease.NoReason {
-		detail = string(a.Reason) + ": " + detail
+		detail = a.ReasonAndDetail()
 	}
 	n.retryAfter(r, delay)
 	n.markBusy(r, a.Holder, detail, nil)

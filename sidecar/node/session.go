@@ -212,7 +212,7 @@ func (n *session) handleNotRegistered(a lease.Answer) {
 		n.requests.notifyUnanswered(a.Detail)
 		return
 	}
-	detail := fmt.Sprintf("%s: %s", a.Reason, a.Detail)
+	detail := a.ReasonAndDetail()
 	isRevoked := a.Reason == lease.NodeRevoked
 	if isRevoked && n.record.ID != "" {
 		n.endSession(ownership.Revoked, detail)

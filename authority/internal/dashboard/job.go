@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -68,8 +69,7 @@ func (d *Dashboard) showJobPage(r *request) (view, error) {
 // DescribeEnd returns the detail of a request that has ended without a grant, as a sentence.
 func (j jobData) DescribeEnd() []textPart {
 	text := j.Detail
-	isClosed := slices.Contains([]string{"frozen", "drained", "reserved"}, string(j.Reason))
-	if isClosed && len(j.Scopes) == 1 { // the detail then continues the reason, as in "by ann until 12:00"
+	if lease.Reasons()[j.Reason].DetailOmitsCause && len(j.Scopes) == 1 { // the detail then continues the reason, as in "by ann until 12:00"
 		text = "the scope was " + string(j.Reason) + " " + strings.Replace(text, access.OperatorPrefix, "", 1)
 	}
 	return markCode([]textPart{{Text: words.Sentence(text)}})
