@@ -31,6 +31,14 @@ type Name struct {
 // ID is the SHA-256 of the canonical encoding of a Name; the key in stores.
 type ID [sha256.Size]byte
 
+// IDFromBytes returns the ID that a message carries. It reports false if b does not have the length of an ID.
+func IDFromBytes(b []byte) (ID, bool) {
+	if len(b) != sha256.Size {
+		return ID{}, false
+	}
+	return ID(b), true
+}
+
 // InvalidError says which part of a request is wrong and what is allowed.
 type InvalidError struct {
 	Field   string

@@ -49,8 +49,8 @@ func decodeNotice(text string) (moved []decide.Moved, endedKeys []idempotency.ID
 		return nil, nil, fmt.Errorf("decode notice: %w", err)
 	}
 	for _, l := range lines {
-		if len(l.EndedKey) == len(idempotency.ID{}) {
-			endedKeys = append(endedKeys, idempotency.ID(l.EndedKey))
+		if id, ok := idempotency.IDFromBytes(l.EndedKey); ok {
+			endedKeys = append(endedKeys, id)
 			continue
 		}
 		moved = append(moved, decide.Moved{Session: l.Session, Node: l.Node, Version: lease.SetVersion{Generation: l.Generation, Version: l.Version}})
