@@ -67,8 +67,7 @@ func TestAHealthyAuthorityIsQuiet(t *testing.T) {
 		b.renewedAgo(b.node, 10*time.Minute)
 		b.Engine.Close()
 		require.NoError(t, b.store.Close())
-		next := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.5.0"})
-		next.engine.boot.Store(int64(-time.Minute)) // back to the moment of its start
+		next := startWithUptime(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.5.0"}, 0)
 		next.doctor.core.Engine = next.Engine
 		next.requireNoFindings()
 		require.Len(t, next.runChecks().Replicas, 1)
