@@ -73,13 +73,13 @@ func (s *simulation) addObstacle(o Obstacle) {
 	case o.Kind == Kept:
 		s.keeps = append(s.keeps, o.Lease)
 		s.fixed = s.fixed.plus(s.loadOfLease(o.Lease))
-		s.schedule(o.Until, func() { s.endKeep(o.Lease) })
+		s.scheduleEvent(o.Until, func() { s.endKeep(o.Lease) })
 	case o.Loss != nil:
 		s.addSilentHolder(o)
 	case o.Kind == Reserved:
 		s.reservations = append(s.reservations, o)
-		s.schedule(o.From, nil)
-		s.schedule(o.Until, nil)
+		s.scheduleEvent(o.From, nil)
+		s.scheduleEvent(o.Until, nil)
 		if o.isPlanned() && o.Reservation.Hard { // it refuses jobs some time before its start
 			s.doubt.isEstimate = true
 		}
@@ -96,13 +96,13 @@ func (s *simulation) addRunningJob(taken load, end time.Time) {
 		return
 	}
 	s.estimated = s.estimated.plus(taken)
-	s.schedule(end, func() { s.estimated = s.estimated.minus(taken) })
+	s.scheduleEvent(end, func() { s.estimated = s.estimated.minus(taken) })
 }
 
 func (s *simulation) addSilentHolder(o Obstacle) {
 	taken := s.loadOfLease(o.Lease)
 	s.fixed = s.fixed.plus(taken)
-	s.schedule(o.Until, func() { s.fixed = s.fixed.minus(taken) })
+	s.scheduleEvent(o.Until, func() { s.fixed = s.fixed.minus(taken) })
 	switch o.Loss.Aftermath {
 	case AftermathOpen:
 		return
@@ -113,13 +113,13 @@ func (s *simulation) addSilentHolder(o Obstacle) {
 	case AftermathBlocked:
 		s.addClosure(closure{kind: Blocked, from: o.Until})
 	}
-	s.schedule(o.Until, s.endAllKeeps) // a keep ends when its scope is blocked
+	s.scheduleEvent(o.Until, s.endAllKeeps) // a keep ends when its scope is blocked
 }
 
 func (s *simulation) addClosure(c closure) {
 	s.closures = append(s.closures, c)
-	s.schedule(c.from, nil)
-	s.schedule(c.until, nil)
+	s.scheduleEvent(c.from, nil)
+	s.scheduleEvent(c.until, nil)
 }
 
 func (s *simulation) endKeep(keep *lease.Lease) {
@@ -135,8 +135,8 @@ func (s *simulation) endAllKeeps() {
 	}
 }
 
-// schedule ignores the zero time.
-func (s *simulation) schedule(at time.Time, apply func()) {
+// scheduleEvent ignores the zero time.
+func (s *simulation) scheduleEvent(at time.Time, apply func()) {
 	if at.IsZero() {
 		return
 	}
@@ -148,7 +148,7 @@ func (s *simulation) schedule(at time.Time, apply func()) {
 func (s *simulation) run(requests []*request) {
 	var queue, beside []*request
 	for _, r := range requests {
-		s.schedule(r.leavesAt, func() { s.leave(r) })
+		s.scheduleEvent(r.leavesAt, func() { s.endWait(r) })
 		if r.ask.Units == 0 { // it waits for nobody, and blocks nobody
 			beside = append(beside, r)
 		} else {
@@ -200,7 +200,7 @@ func (s *simulation) serve(queue []*request) []*request {
 // start gives r its units. It uses up its reservation and its keep.
 func (s *simulation) start(r *request) {
 	s.doubt.isEstimate = s.doubt.isEstimate || s.mayHavePatientJobs
-	s.finish(r, s.now)
+	s.recordResult(r, s.now)
 	s.reservations = slices.DeleteFunc(s.reservations, r.ownsReservation)
 	if keep := s.findKeepOf(r); keep != nil && !r.waiter.Options.Shared {
 		s.endKeep(keep)
@@ -212,18 +212,18 @@ func (s *simulation) start(r *request) {
 	s.addRunningJob(r.load(), end)
 }
 
-// leave ends the wait of r, unless it has started.
-func (s *simulation) leave(r *request) {
+// endWait takes r out of the queue, unless it has started.
+func (s *simulation) endWait(r *request) {
 	if r.isDone {
 		return
 	}
-	s.finish(r, r.leavesAt)
+	s.recordResult(r, r.leavesAt)
 	if isRejected := r.leavesAt.Before(r.waiter.WaitUntil); isRejected {
 		s.mayHavePatientJobs = true
 	}
 }
 
-func (s *simulation) finish(r *request, at time.Time) {
+func (s *simulation) recordResult(r *request, at time.Time) {
 	r.isDone = true
 	r.doneAt = at
 	r.doubt = s.doubt
