@@ -129,7 +129,7 @@ func (c *Coordinator) Leases(ctx context.Context, p access.Operator, q LeaseQuer
 	if len(found.Rows) == 0 {
 		return page.Of[LeaseRow]{Next: found.Next, Total: found.Total, MoreThanTotal: found.MoreThanTotal, IsPartial: found.IsPartial}, nil
 	}
-	sessions, err := c.sessionsByID(ctx)
+	sessions, err := c.readSessionsIfAnyHeld(ctx, found.Rows)
 	if err != nil {
 		return none, err
 	}
@@ -149,6 +149,16 @@ func (c *Coordinator) Leases(ctx context.Context, p access.Operator, q LeaseQuer
 // ForecastEnd returns when l, a lease of s under the policy p, ends if it is not renewed again.
 func (c *Coordinator) ForecastEnd(p lease.Policy, l lease.Lease, s lease.Session) time.Time {
 	return c.core.Facts(c.StoreNow()).ForecastEnd(p, l, s)
+}
+
+// readSessionsIfAnyHeld reads nothing for a page of ended leases, whose rows show no session. An export has
+// many such pages.
+func (c *Coordinator) readSessionsIfAnyHeld(ctx context.Context, leases []lease.Lease) (map[string]lease.Session, error) {
+	isHeld := func(l lease.Lease) bool { return l.State != lease.Ended }
+	if !slices.ContainsFunc(leases, isHeld) {
+		return nil, nil
+	}
+	return c.sessionsByID(ctx)
 }
 
 func (c *Coordinator) sessionsByID(ctx context.Context) (map[string]lease.Session, error) {
