@@ -129,7 +129,8 @@ func (f leasesData) matchesFilter(h *overview.Held, q search, node string) bool 
 	isSelected := f.Kind.matchesFilter(string(l.Scope.Kind())) && f.State.matchesFilter(string(h.State))
 	matchesQueue := f.Waited.selectsAll() || len(h.Of.Queue) > 0
 	matchesNode := node == "" || l.Node == node
-	return isSelected && matchesQueue && matchesNode && q.MatchesLease(l)
+	passesFilters := isSelected && matchesQueue && matchesNode
+	return passesFilters && q.MatchesLease(l)
 }
 
 func leaseSortOrders() map[string]func(a, b *overview.Held) int {

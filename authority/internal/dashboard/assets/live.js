@@ -74,20 +74,20 @@
     const places = $$(controls, $("main")).map((el) => ({ id: identify(el), href: el.href, boxes: [...el.getClientRects()] }));
     before = { at: performance.now(), x: pointer.x, y: pointer.y, places };
   };
-  let meant = null; // the place that the current press was aimed at, if an update has just preceded it
+  let pressedPlace = null; // the place that the current press was aimed at, if an update has just preceded it
   addEventListener("pointerdown", (e) => {
     const hasAimedSince = e.pointerType === "mouse" && (e.clientX !== before.x || e.clientY !== before.y);
     const isSurprised = e.timeStamp - before.at < reactionTime && scrollY === before.scrollY && !hasAimedSince;
     const isHit = (box) => box.left <= e.clientX && e.clientX <= box.right && box.top <= e.clientY && e.clientY <= box.bottom;
-    meant = isSurprised ? before.places.findLast((place) => place.boxes.some(isHit)) : null;
+    pressedPlace = isSurprised ? before.places.findLast((place) => place.boxes.some(isHit)) : null;
   });
   addEventListener("click", (e) => {
     const isByKeyboard = e.detail === 0;
-    if (!meant || isByKeyboard || meant.id === identify(e.target.closest(controls))) return;
+    if (!pressedPlace || isByKeyboard || pressedPlace.id === identify(e.target.closest(controls))) return;
     e.preventDefault();
     e.stopPropagation();
     const wantsNewTab = e.ctrlKey || e.metaKey || e.shiftKey;
-    if (meant.href) open(meant.href, wantsNewTab ? "_blank" : "_self");
+    if (pressedPlace.href) open(pressedPlace.href, wantsNewTab ? "_blank" : "_self");
   }, { capture: true });
 
   // The row under a resting pointer keeps its place in the window. An update scrolls the page for that,
