@@ -81,7 +81,8 @@ func allowedClockReaders() map[string]string {
 func checkClockIsInjected(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
-		if p.isTestHarness() || strings.Contains(p.Path, "/cmd/") || isUnderAnyDir(p.Path, commandPackages()) || allowedClockReaders()[p.Path] != "" {
+		isCommand := strings.Contains(p.Path, "/cmd/") || isUnderAnyDir(p.Path, commandPackages())
+		if p.isTestHarness() || isCommand || allowedClockReaders()[p.Path] != "" {
 			continue
 		}
 		for f := range p.eachSourceFile {

@@ -33,7 +33,8 @@ func isPartOfSpelling(before string, r rune, after string) bool {
 	switch {
 	case r == nonJoiner || r == joiner:
 		isInWord := isJoiningLetter(previous) || isJoiningLetter(next)
-		return isInWord || r == joiner && endsWithEmoji(before) && isSymbol(next)
+		isInEmoji := r == joiner && endsWithEmoji(before) && isSymbol(next)
+		return isInWord || isInEmoji
 	case r == emojiSelector || r == textSelector:
 		return isSymbol(previous) || next == keycap
 	case unicode.Is(unicode.Variation_Selector, r):
