@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,12 +36,27 @@ type bench struct {
 	dir       string
 	lock      lease.LockFile
 	patience  time.Duration
+	clock     skippingClock
 	stop      func()
+}
+
+// skippingClock lets each new timer fire at once while skips is set.
+type skippingClock struct {
+	clock.Clock
+	skips *atomic.Bool
+}
+
+func (c skippingClock) NewTimer(d time.Duration) clock.Timer {
+	if c.skips.Load() {
+		d = 0
+	}
+	return c.Clock.NewTimer(d)
 }
 
 func setup(t *testing.T) *bench {
 	t.Helper()
 	b := &bench{t: t, authority: sidecartest.StartAuthority(t), dir: t.TempDir(), lock: lease.LockFile{Device: 1, Inode: 2}, patience: 20 * time.Second}
+	b.clock = skippingClock{Clock: clock.System(), skips: new(atomic.Bool)}
 	b.run(boot)
 	t.Cleanup(func() { b.stop() })
 	return b
@@ -74,7 +90,7 @@ func (b *bench) run(bootID string) {
 		Lock:      b.lock,
 		Authority: authority,
 		Cache:     b.cache,
-		Clock:     clock.System(),
+		Clock:     b.clock,
 		Log:       zaptest.NewLogger(b.t),
 		Timeout:   b.patience,
 	})
@@ -193,12 +209,12 @@ func TestI11_ARestartForgetsNoAttempt(t *testing.T) {
 func TestAnOutcomeIsKeptUntilTheAuthorityIsBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.patience = 500 * time.Millisecond
-	b.restart(boot)
 	for key, want := range map[string]idempotency.Code{"in time": idempotency.Completed, "late": idempotency.Observed} {
 		r := b.begins(key, idempotency.Begun)
 		b.authority.SetSilent(true)
+		b.clock.skips.Store(true)
 		b.completes(finding(r, "web-42"), idempotency.Kept)
+		b.clock.skips.Store(false)
 		if want == idempotency.Observed {
 			b.authority.ExpireSession()
 		}
