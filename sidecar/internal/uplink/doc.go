@@ -23,7 +23,7 @@
 //     (TestAnAnswerOfAnotherKindDecidesNothing).
 //   - An authority that is more than one release behind gets no command, and callers are told to upgrade it
 //     (TestRegister_RefusesAnAuthorityThatIsTooOld).
-//   - If an older authority refuses a request, or the response of a newer one is unknown here, the
+//   - If the authority does not know a request, or its response is unknown here, the
 //     reason names the side to upgrade (TestAcquire_ReportsTheRefusalOfAnOlderAuthority,
 //     TestAnAnswerOfANewerAuthorityNamesTheSidecarAsTheOlderSide).
 //   - Effects are sent with heartbeats, and count as accepted only when the response says so
