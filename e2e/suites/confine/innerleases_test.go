@@ -81,7 +81,7 @@ func TestInnerLeases_FenceARunThatStartsAfterALoss(t *testing.T) {
 		bash -c "$FORCE_RELEASE" $FORGEYARD_SCOPE >/dev/null
 		for try in $(seq 600); do forgeyard sidecar status | grep -q revoked && break; sleep 0.1; done
 		write after`
-	const run = `RUN=$$ exec forgeyard run --scope acme/environment:outer --wait 2m -- "$@"`
+	const run = `RUN=$$ exec forgeyard run --lock-only --scope acme/environment:outer --wait 2m -- "$@"`
 	got, log := m.runScript(t, []string{"FORCE_RELEASE=" + forceRelease, "sh", "-c", run, "sh"}, script)
 	received := strings.Join(got.servers, "\n")
 	require.Contains(t, received, "POST api/before", log)

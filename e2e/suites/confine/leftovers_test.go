@@ -18,6 +18,7 @@ func TestEndings_OfLeftovers(t *testing.T) {
 
 const (
 	unconfinedRun = `forgeyard run --scope $SCOPE --wait 2m -- bash -c "$JOB"`
+	lockOnlyRun   = `forgeyard run --lock-only --scope $SCOPE --wait 2m -- bash -c "$JOB"`
 	// toWeb has the arguments of ssh for the address of that provider.
 	toWeb = `-o HostKeyAlias=web2 -p ${FORGEYARD_ADDR_WEB#*:} ${FORGEYARD_ADDR_WEB%:*}`
 )
@@ -45,7 +46,7 @@ func listHarmlessLeftovers() []ending {
 		{name: "client of the job's own server", script: `nc -lkd localhost 7100 >started &
 			until nc -z localhost 7100; do sleep 0.1; done; (echo hello; sleep 3600) | nc localhost 7100 & await_start`},
 		{name: "ssh that the script kills", script: `ssh web1 "$LONG_COMMAND" & await_start; kill $!; wait`},
-		{name: "ssh that bypasses the sidecar", command: unconfinedRun, script: `ssh web1 "$LONG_COMMAND" & await_start`},
+		{name: "ssh that bypasses the sidecar", command: lockOnlyRun, script: `ssh web1 "$LONG_COMMAND" & await_start`},
 	}
 	for i := range rows {
 		rows[i].leaves = open
