@@ -36,12 +36,14 @@ func stepStopGuards() []mutant {
 		stopper = "sidecar/internal/process/stepstop/stopper.go"
 		table   = "./sidecar/internal/process/stepstop -run=TestChoose"
 		command = "./sidecar/cmd/forgeyard -run=TestStepStop_"
+
+		stopperTest = "./sidecar/internal/process/stepstop -run=TestSearch_"
 	)
 	return []mutant{
 		{"a loss stops the step", stops, "if h.term.State == ownership.Lost {", "if h.term.State == ownership.Lost && false {", storyBreaks("step-of-a-lost-lease-is-stopped", "I5")},
 		{"a job that has gone gets no signal", stops, "h.isTimeOver && ", "", command + "SignalsNothing"},
 		{"a later step is a cleanup", stops, "p.stop.phase = StopBegun", "", command + "SparesAStepThatStartsLater"},
-		{"a step gets one TERM", stopper, "selectNew(chooseProcesses(r), stopping, search.UID)", "selectNew(chooseProcesses(r), nil, search.UID)", command + "SendsOneTerm"},
+		{"a step gets one TERM", stopper, "selectNew(chooseProcesses(r), stopping, search.UID)", "selectNew(chooseProcesses(r), nil, search.UID)", stopperTest},
 		{"a daemon is no part of a step", choose, "isDaemon := p.session != session", "isDaemon := false", table},
 		{"an inner run ends its own command", choose, "isDaemon || p.isForgeyard", "isDaemon", table},
 		{"a runner is no script", choose, "r.isWatched || r.isInit", "r.isInit", table},

@@ -1,6 +1,7 @@
 package forward_test
 
 import (
+	"io"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -23,14 +24,17 @@ func TestJobSuccess_SettlesNothingThatAnOutageHasCut(t *testing.T) {
 	require.Equal(t, effect.Unknown, o.only().State)
 }
 
+// The hold has resumed before the connection notices its cut. So no refusal of the gate tells of it.
 func TestJobSuccess_SettlesNoIdleConnectionThatAnOutageHasCut(t *testing.T) {
 	t.Parallel()
 	o := setupOutage(t, lease.CleanAfter)
-	o.openSession()
-	o.suspend()
+	job, provider := o.openSession()
+	require.NoError(t, job.CloseWrite())
+	_, err := io.ReadAll(provider) // the end shows that no write is under way, whose cut would count as a drop
+	require.NoError(t, err)
+	o.gate.Suspend(o.hold.Term.Key)
 	require.Equal(t, effect.Unknown, o.only().State)
 
-	o.resume()
 	o.journal.SettleByJob(o.hold.Term.Lease, o.hold.Term.Key.Secret())
 	require.Equal(t, effect.Unknown, o.only().State)
 }
