@@ -129,7 +129,7 @@ func (j *jobs) finish() (lost []string) {
 			lost = append(lost, name)
 			continue
 		}
-		_, err := j.run(ciUser, "forgeyard", "run", "--lock-only", "--scope", scopePrefix+name, "--wait", waitTimeout.String(), "--", "true")
+		_, err := j.run(ciUser, "forgeyard", "run", "--scope", scopePrefix+name, "--wait", waitTimeout.String(), "--", "true")
 		assert.NoError(j.t, err, "the next job after %s", name)
 	}
 	return lost

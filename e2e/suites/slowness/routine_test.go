@@ -35,12 +35,12 @@ const cancelSoon = "timeout --foreground 2 "
 
 var ordinaryJobs = []ordinaryJob{
 	{"deployment", `forgeyard run --confine --scope "$0" --wait 2m -- curl -fsS -d "deployment 1" http://` + targetHost, 0},
-	{"failing command", `forgeyard run --lock-only --scope "$0" --wait 2m -- false`, 1},
+	{"failing command", `forgeyard run --scope "$0" --wait 2m -- false`, 1},
 	{"cancel while it runs", cancelSoon + `forgeyard run --confine --scope "$0" --wait 2m -- sleep 60`, 124},
-	{"cancel while it waits", cancelSoon + `forgeyard run --lock-only --scope "$1" --wait 2m -- true`, 124},
-	{"busy scope", `forgeyard run --lock-only --scope "$1" -- true`, 113},
-	{"wait that times out", `forgeyard run --lock-only --scope "$1" --wait 1s -- true`, 113},
-	{"other tenant", `forgeyard run --lock-only --scope other/environment:prod -- true`, 117},
+	{"cancel while it waits", cancelSoon + `forgeyard run --scope "$1" --wait 2m -- true`, 124},
+	{"busy scope", `forgeyard run --scope "$1" -- true`, 113},
+	{"wait that times out", `forgeyard run --scope "$1" --wait 1s -- true`, 113},
+	{"other tenant", `forgeyard run --scope other/environment:prod -- true`, 117},
 }
 
 func TestRoutine_FiresNoCriticalAlert(t *testing.T) {
@@ -79,7 +79,7 @@ func playRoutine(t *testing.T, bin string) string {
 	running.Wait()
 
 	f.awaitScrapes()
-	f.mustRun(ciUser, "forgeyard", "run", "--lock-only", "--scope", scopePrefix+"last", "--wait", waitTimeout.String(), "--", "true")
+	f.mustRun(ciUser, "forgeyard", "run", "--scope", scopePrefix+"last", "--wait", waitTimeout.String(), "--", "true")
 	assert.False(t, hasEnded(f.bystanderJob), "the long job is lost: %s", f.bystanderJob.Tail())
 	fired := f.listPastCriticalAlerts("firing")
 	assert.Empty(t, fired, "critical alerts")

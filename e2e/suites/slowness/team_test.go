@@ -78,7 +78,9 @@ mkdir /run/bin
 for program in forgeyard forgeyard-supervisor forgeyard-authority forgeyard-sidecar; do
 	touch "/run/bin/$program"
 	mount --bind "$0/$program" "/run/bin/$program"
-done`
+done
+install -g forgeyard -m 750 "$0/forgeyard-enter" /run/bin
+setcap cap_sys_admin,cap_sys_chroot,cap_setpcap=p /run/bin/forgeyard-enter`
 
 // team is the authority and one runner of docs/team.md, on one machine. No configuration file is edited.
 type team struct {
