@@ -105,6 +105,9 @@ func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] 
 
 func (s jobSpec) commandLine(isConfined bool) []string {
 	run := []string{"forgeyard", "run", "--by", s.name, "--wait", "10m"}
+	if !isConfined {
+		run = append(run, "--lock-only")
+	}
 	line := slices.Clone(run)
 	if isConfined {
 		line = append(line, "--confine")

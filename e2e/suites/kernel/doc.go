@@ -14,7 +14,7 @@
 // # Guarantees
 //
 //   - Without the module sch_ingress or cls_bpf, a confined run exits with 117 before its command starts, names the
-//     module, and leaves the scope free. A run without --confine works.
+//     module, and leaves the scope free. A run with --lock-only works.
 //   - With the modules, each row of testdata/rows.sh has the same result with and without --confine, and a job that
 //     has lost its lease writes nothing.
 //   - That also holds with the shipped AppArmor profile. No program of the user inherits its label, and the job and

@@ -6,7 +6,7 @@
 label=/proc/self/attr/current
 
 run_lock() { # SCOPE COMMAND...
-    as_user forgeyard run --scope "acme/environment:$1" -- "${@:2}"
+    as_user forgeyard run --lock-only --scope "acme/environment:$1" -- "${@:2}"
 }
 
 run_confined() { # SCOPE COMMAND...
@@ -45,7 +45,7 @@ print_labels_of_daemons() {
 }
 
 try_labels() {
-    local lock=(forgeyard run --scope acme/environment:inner --)
+    local lock=(forgeyard run --lock-only --scope acme/environment:inner --)
     step label/daemons print_labels_of_daemons
     step label/small/lock run_lock label cat $label
     step label/small/confined run_confined label cat $label
