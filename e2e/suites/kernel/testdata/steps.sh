@@ -67,7 +67,8 @@ try_labels() {
 try_signals() {
     local mode
     for mode in lock confined; do
-        step "signal/by-job/$mode" "run_$mode" signal bash /test/guarded.sh kill
+        # An exit code of TERM counts as a cancel, which blocks the scope.
+        step "signal/by-job/$mode" "run_$mode" "killed-$mode" bash /test/guarded.sh kill
         step "signal/by-run/$mode" "run_$mode" signal bash /test/guarded.sh leave
         step "signal/next-run/$mode" run_lock signal echo started
     done
