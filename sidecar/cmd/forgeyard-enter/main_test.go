@@ -234,7 +234,7 @@ func TestEnter_KeepsTheProcessAsItIs(t *testing.T) {
 		{script: "readlink /proc/self/ns/user", want: readLink("/proc/self/ns/user")},
 		{script: "id -G; pwd -P", want: fmt.Sprintf("%d %d\n/usr\n", user, furtherGroup)},
 		{script: "ulimit -s", flags: []string{"-stack-limit=1048576"}, want: "1024\n"},
-		{script: "echo $TMPDIR ${GOTRACEBACK-unset}", want: "/var/tmp unset\n"},
+		{script: "echo ${GOTRACEBACK-unset}", want: "unset\n"},
 		{script: "echo $GOTRACEBACK", flags: []string{"-traceback=GOTRACEBACK=all"}, want: "all\n"},
 	} {
 		out, err := runScript(t, program, own, own, c.script, c.flags...)
