@@ -105,12 +105,12 @@ func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] 
 
 func (s jobSpec) commandLine(isConfined bool) []string {
 	run := []string{"forgeyard", "run", "--by", s.name, "--wait", "10m"}
-	if !isConfined {
-		run = append(run, "--lock-only")
-	}
 	line := slices.Clone(run)
 	if isConfined {
-		line = append(line, "--confine")
+		line = append(line, "--confine") // a nested run is confined by the outer one
+	} else {
+		run = append(run, "--lock-only")
+		line = append(line, "--lock-only")
 	}
 	if s.shape == nestedJob {
 		line = append(line, "--scope", "acme/environment:around-"+s.name, "--")

@@ -17,8 +17,8 @@ func TestEndings_OfLeftovers(t *testing.T) {
 }
 
 const (
-	unconfinedRun = `forgeyard run --scope $SCOPE --wait 2m -- bash -c "$JOB"`
-	lockOnlyRun   = `forgeyard run --lock-only --scope $SCOPE --wait 2m -- bash -c "$JOB"`
+	plainRun    = `forgeyard run --scope $SCOPE --wait 2m -- bash -c "$JOB"`
+	lockOnlyRun = `forgeyard run --lock-only --scope $SCOPE --wait 2m -- bash -c "$JOB"`
 	// toWeb has the arguments of ssh for the address of that provider.
 	toWeb = `-o HostKeyAlias=web2 -p ${FORGEYARD_ADDR_WEB#*:} ${FORGEYARD_ADDR_WEB%:*}`
 )
@@ -34,15 +34,15 @@ func listHarmlessLeftovers() []ending {
 		{name: "ssh -fNL", script: `ssh -fNL 5433:db:5432 web1` + query},
 		{name: "ssh -fNL behind a bastion", script: `ssh -fNL 5433:db:5432 -J web2 web1` + query},
 		{name: "ssh -fNL behind two bastions", script: `ssh -fNL 5433:db:5432 -J web1,web2 web1` + query},
-		{name: "ssh -fNL without --confine", command: unconfinedRun, script: `ssh -fNL 5433:db:5432 ` + toWeb + query},
+		{name: "ssh -fNL without --confine", command: plainRun, script: `ssh -fNL 5433:db:5432 ` + toWeb + query},
 		{name: "ssh -NL behind a bastion", script: `ssh -NL 5433:db:5432 -J web2 web1 & until nc -z localhost 5433; do sleep 0.1; done`},
 		{name: "ssh -NL with a unix socket", script: `ssh -NL $PWD/db:db:5432 web1 & until [ -S db ]; do sleep 0.1; done`},
 		{name: "ssh master in the background", script: `ssh -MN -S $PWD/master web1 & until ssh -S $PWD/master -O check web1; do sleep 0.1; done`},
 		{name: "Ansible", script: ansible},
 		{name: "Ansible behind a bastion", script: `ANSIBLE_SSH_CONTROL_PATH_DIR=$PWD ` + ansible + ` --ssh-common-args='-o ProxyJump=web2'`},
-		{name: "Ansible without --confine", command: unconfinedRun, script: ansible},
+		{name: "Ansible without --confine", command: plainRun, script: ansible},
 		{name: "adb", script: adb},
-		{name: "adb without --confine", command: unconfinedRun, script: adb},
+		{name: "adb without --confine", command: plainRun, script: adb},
 		{name: "client of the job's own server", script: `nc -lkd localhost 7100 >started &
 			until nc -z localhost 7100; do sleep 0.1; done; (echo hello; sleep 3600) | nc localhost 7100 & await_start`},
 		{name: "ssh that the script kills", script: `ssh web1 "$LONG_COMMAND" & await_start; kill $!; wait`},
@@ -57,11 +57,11 @@ func listHarmlessLeftovers() []ending {
 func listUnfinishedLeftovers() []ending {
 	rows := []ending{
 		{name: "service", leaves: open, script: `nohup python3 -m http.server 8099 &`},
-		{name: "service without --confine", leaves: open, command: unconfinedRun, script: `nohup python3 -m http.server 8099 &`},
+		{name: "service without --confine", leaves: open, command: plainRun, script: `nohup python3 -m http.server 8099 &`},
 		{name: "ssh", leaves: blocked, script: `ssh web1 "$LONG_COMMAND" & await_start`},
 		{name: "ssh behind a bastion", leaves: blocked, script: `ssh -J web1 web2 "$LONG_COMMAND" & await_start`},
 		{name: "ssh beside a tunnel", leaves: blocked, script: `open_tunnel; ssh web1 "$LONG_COMMAND" & await_start`},
-		{name: "ssh without --confine", leaves: blocked, provider: "web", command: unconfinedRun, script: `ssh ` + toWeb + ` "$LONG_COMMAND" & await_start`},
+		{name: "ssh without --confine", leaves: blocked, provider: "web", command: plainRun, script: `ssh ` + toWeb + ` "$LONG_COMMAND" & await_start`},
 		{name: "idle database sessions", leaves: blocked, script: `open_session db; open_session db; open_session db`},
 	}
 	for i := range rows {
