@@ -87,6 +87,9 @@ func (d *Deliveries) listEndingTransfers(holds []ownership.Key) []*Transfer {
 // awaitPauses gives callers that are still sending a moment to finish, and gives up the others.
 func (d *Deliveries) awaitPauses(ctx context.Context, holds []ownership.Key) {
 	busy := d.listEndingTransfers(holds)
+	if len(busy) == 0 {
+		return
+	}
 	pauses := clock.NewBackoff(firstPollInterval, maxPollInterval, 0)
 	var waited time.Duration
 	for {
@@ -130,6 +133,9 @@ func (d *Deliveries) awaitStages(ctx context.Context, holds []ownership.Key, onP
 }
 
 func (d *Deliveries) awaitTransfers(ctx context.Context, holds []ownership.Key, transfers []*Transfer, onPending func(*Transfer)) {
+	if len(transfers) == 0 { // the usual case, for which no wait is allocated
+		return
+	}
 	wait := delivery.Wait[*Transfer]{
 		Clock:      d.Clock,
 		Timeout:    d.Timeout,

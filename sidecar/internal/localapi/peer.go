@@ -142,21 +142,33 @@ func (p Peer) readJob() ownership.Job {
 	return ""
 }
 
-type ancestryKey struct{}
+// origin says where the peer of a connection comes from. Each part is read once, and only if a request needs it.
+type origin struct {
+	listAncestry func() []node.Binding
+	readJob      func() ownership.Job
+}
 
-// withAncestry lets the requests of a connection find the ancestors of its peer. They are read once, and
-// only if a request needs them.
-func withAncestry(ctx context.Context) context.Context {
+type originKey struct{}
+
+func withOrigin(ctx context.Context) context.Context {
 	peer, _ := peerFromContext(ctx) // without one, nothing is found
-	return context.WithValue(ctx, ancestryKey{}, sync.OnceValue(peer.listAncestry))
+	return context.WithValue(ctx, originKey{}, origin{sync.OnceValue(peer.listAncestry), sync.OnceValue(peer.readJob)})
 }
 
 // ancestryFromContext returns listAncestry of the caller.
 func ancestryFromContext(ctx context.Context) []node.Binding {
-	if list, ok := ctx.Value(ancestryKey{}).(func() []node.Binding); ok {
-		return list()
+	if o, ok := ctx.Value(originKey{}).(origin); ok {
+		return o.listAncestry()
 	}
 	return nil
+}
+
+// jobFromContext returns readJob of the caller.
+func jobFromContext(ctx context.Context) ownership.Job {
+	if o, ok := ctx.Value(originKey{}).(origin); ok {
+		return o.readJob()
+	}
+	return ""
 }
 
 // listAncestry returns the process of the peer, its parent, and so on, as far as this process sees them.
