@@ -134,6 +134,8 @@ func (w *world) doToJob(verb story.Verb) {
 			j.Term()
 		case v.Release:
 			j.ReleaseByOther()
+		case v.Relay:
+			j.EndRelay()
 		case j.Kill():
 			w.notes.Struck(v)
 		}

@@ -186,7 +186,7 @@ func (n *survivors) trackCommand(h *hold) {
 		n.addTree(h, ProcessTree{Supervisor: supervisor, Variable: commandVariable(h.request)})
 	case b.Supervised && b.Pausable && n.cfg.SearchesProcesses: // `forgeyard run`, which ends with its command
 		n.addTree(h, ProcessTree{Variable: commandVariable(h.request)})
-		n.byHold[h].isHidden = true
+		n.byHold[h].isHidden = b.IsHiddenRun()
 	case b.Work == "" || n.isSupervisedBy(h, b):
 		n.removeTree(h, commandVariable(h.request))
 	}

@@ -125,6 +125,22 @@ func TestI5_Survivors_OfAHiddenRunLastUntilItsConnectionCloses(t *testing.T) {
 	require.True(t, b.hasPending(isRelease))
 }
 
+func TestI5_Survivors_OfARunWhoseRelayEndsMayWorkUntilItsDeadline(t *testing.T) {
+	t.Parallel()
+	b := setup(t, withProcessSearch)
+	key, l := b.acquireHold()
+	binding := node.Binding{Stream: true, Work: "deploy", Supervised: true, Pausable: true, Relayed: true}
+	require.False(t, binding.IsHiddenRun(), "the end of the relay would count as the end of the work")
+	b.applyEvent(node.Attach{Hold: key, Binding: binding})
+
+	b.applyEvent(node.Abandon{Hold: key})
+	b.renewFor(b.cfg.Budget.UncertainAfter, l)
+	require.False(t, b.hasPending(isRelease))
+
+	b.renewFor(time.Minute, l)
+	require.True(t, b.hasPending(isRelease))
+}
+
 func TestSurvivors_NothingIsKilledAfterItWasSeenToEnd(t *testing.T) {
 	t.Parallel()
 	for name, then := range map[string]func(*testBed, ownership.Key){

@@ -17,6 +17,8 @@ type stream struct {
 	job  *Job
 	key  ownership.Key
 	lost bool // by its last notice
+
+	hasLostRelay bool
 }
 
 // open starts the request of a job, or attaches to its hold.

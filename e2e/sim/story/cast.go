@@ -91,6 +91,7 @@ type (
 		TidiesFor   time.Duration // that command takes to end after TERM, when its lease is ended early; zero: it is killed at once
 		Via         bool          // that command runs on another machine, as with `forgeyard run --via`
 		CutOff      bool          // with Via: its ssh ends just when the command is to be told to end
+		Relayed     bool          // with Command: it reaches its sidecar through a relay, so no search finds that command
 		Bound       bool          // its hold is bound to its process, not to a stream
 		Acquire     time.Duration // it holds as `forgeyard acquire` does, for at most this long; jobs inside it are its steps
 		EndsWithJob bool          // with Acquire: it says so, and its sidecar ends the hold some time after its death

@@ -131,6 +131,7 @@ type (
 		Job     string
 		Term    bool // it is cancelled, and releases first, also if it still waits
 		Release bool // it lives on, and somebody else releases its hold
+		Relay   bool // it lives on, and only the relay to its sidecar ends
 	}
 	// Pause stops a job. Its command continues.
 	Pause struct {

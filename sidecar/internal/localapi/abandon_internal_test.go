@@ -31,7 +31,7 @@ func TestAbandonStreamHold_WaitsForTheConnectionAfterALossThatTheCallerHasNotRea
 		s := &Server{cfg: Config{Keeper: keeper}, root: t.Context()}
 		connectionEnd := make(chan struct{})
 
-		s.abandonStreamHold(context.WithValue(t.Context(), endKey{}, connectionEnd), Peer{StartTime: 1}, ownership.NewKey())
+		s.abandonStreamHold(context.WithValue(t.Context(), endKey{}, connectionEnd), ownership.NewKey())
 		synctest.Wait()
 		require.Empty(t, keeper.silenced, "its work may still run")
 

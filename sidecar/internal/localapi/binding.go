@@ -106,6 +106,7 @@ func (s *Server) changeBinding(ctx context.Context, key ownership.Key, uid uint3
 func newStreamBinding(peer Peer, before node.Binding) node.Binding {
 	b := node.Binding{
 		Stream:           true,
+		Relayed:          peer.IsRelay,
 		Work:             before.Work,
 		Step:             before.Step,
 		Remote:           before.Remote,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 func TestOnlyAnAncestorMayBeWatchedAcrossUsers(t *testing.T) {
@@ -28,6 +29,14 @@ func TestOnlyAnAncestorMayBeWatchedAcrossUsers(t *testing.T) {
 	t.Cleanup(func() { _ = child.Wait() }) // the end of the test kills it
 	_, err = findProcessToWatch(ctx, child.Process.Pid)
 	require.ErrorContains(t, err, "must be a process of the same user")
+}
+
+func TestNewStreamBinding_NotesARelay(t *testing.T) {
+	t.Parallel()
+	peer := selfPeer()
+	peer.IsRelay = true
+
+	require.Equal(t, node.Binding{Stream: true, Work: "deploy", Relayed: true}, newStreamBinding(peer, node.Binding{Work: "deploy"}))
 }
 
 func TestFindJobSteps_HasNoRootBehindARelay(t *testing.T) {
