@@ -2,7 +2,7 @@
 openapi: 3.0.3
 info:
   title: Forgeyard sidecar
-  version: 0.9.0
+  version: 0.10.0
   description: |
     Jobs and controllers acquire and release scopes with this API. The sidecar of their machine serves it on
     a unix socket, and identifies the caller by the credentials of the connection.

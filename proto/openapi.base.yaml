@@ -2,7 +2,7 @@
 openapi: 3.0.3
 info:
   title: Forgeyard authority
-  version: 0.9.0
+  version: 0.10.0
   description: |
     The authority grants leases with fencing epochs to CI/CD jobs. With this API, people and tools see who
     holds a scope and who waits for it, reserve and freeze scopes, and end leases by force.

@@ -40,7 +40,7 @@ function findOuterProcess() {
 }
 
 /**
- * Peer 0.8: its command lacks both --job-pid and this subcommand, and its sidecar would not end such a lease. A sidecar
+ * Peer 0.9: its command lacks both --job-pid and this subcommand, and its sidecar would not end such a lease. A sidecar
  * that is down may be of that release.
  */
 async function canStopSteps() {

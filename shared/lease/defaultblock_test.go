@@ -174,8 +174,7 @@ func TestDefaultBlock_FollowsAnErasedLease(t *testing.T) {
 	b.requireCheck()
 }
 
-// A report without FromCLI is judged as in 0.8, and so is each report of a sidecar of that release. The policy is that of
-// `init --reopen-after`.
+// A report without FromCLI is that of a library. The policy is that of `init --reopen-after`.
 func TestDefaultBlock_NeedsNoFurtherPersonWithTheTeamsSetup(t *testing.T) {
 	t.Parallel()
 	type ending func(*testbed, lease.Quiescence)

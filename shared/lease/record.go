@@ -300,7 +300,7 @@ type Record struct {
 	// OrdinalEpoch is the epoch of the last success, or after a lowering the last epoch that it takes back. It tells
 	// a merge of two histories whether a lowering applies to Ordinal. 0 means unknown, so read it through
 	// OrdinalState.
-	// Peer 0.8: it is not in the JSON, because its replicas would reject such a check-in. The trailer carries it.
+	// Peer 0.9: it is not in the JSON, because its replicas would reject such a check-in. The trailer carries it.
 	OrdinalEpoch epoch.Epoch `json:"-"`
 	// Lowering is the last lowering of Ordinal. It stays, so that a late report of a success that it has
 	// taken back does not raise Ordinal again. It is zero if there was none.

@@ -19,7 +19,6 @@ type Quiescence struct {
 	// Interrupted says that the job did not end by itself: it was cancelled, has crashed, or has lost its lease.
 	Interrupted bool `json:",omitempty"`
 	// FromCLI says that the interrupted job was one of `forgeyard run` or `forgeyard acquire`, and had started.
-	// Peer 0.8: its sidecar never says so.
 	FromCLI bool `json:",omitempty"`
 	// SentNoWrite says that the job could act only through its sidecar, and has sent nothing that may be a write.
 	SentNoWrite bool `json:",omitempty"`

@@ -159,25 +159,12 @@ func (c *Client) InspectKey(ctx context.Context, key idempotency.Name, request i
 	return c.inspectKey(ctx, &pb.InspectKeyRequest{Name: wire.ToKey(key), Digest: request.String()})
 }
 
-// keyPollInterval is the time between two requests to a sidecar that does not wait for a key.
-const keyPollInterval = time.Second
-
 // AwaitKey is InspectKey, but blocks while another caller executes the request. It returns as soon as
 // that execution ends, or with the code Running after wait, which is at most 168 hours. Call it after a
 // *RunningError, and then call Once again.
 func (c *Client) AwaitKey(ctx context.Context, key idempotency.Name, request idempotency.Digest, wait time.Duration) (idempotency.Answer, error) {
-	until := c.clock.Boot().Add(wait)
-	timeLeft := func() time.Duration { return max(until.Sub(c.clock.Boot()), 0) }
-	for {
-		a, err := c.inspectKey(ctx, &pb.InspectKeyRequest{Name: wire.ToKey(key), Digest: request.String(), Wait: durationpb.New(timeLeft())})
-		if err != nil || a.Code != idempotency.Running || timeLeft() == 0 {
-			return a, err
-		}
-		// Peer 0.8: it ignores the wait, and responds at once.
-		if err := clock.Wait(ctx, c.clock, min(timeLeft(), keyPollInterval)); err != nil {
-			return idempotency.Answer{}, err
-		}
-	}
+	r := &pb.InspectKeyRequest{Name: wire.ToKey(key), Digest: request.String(), Wait: durationpb.New(max(wait, 0))}
+	return c.inspectKey(ctx, r)
 }
 
 func (c *Client) inspectKey(ctx context.Context, r *pb.InspectKeyRequest) (idempotency.Answer, error) {

@@ -50,7 +50,6 @@ func (n *claims) keepReceipt(l *lease.Lease, seal epoch.Receipt) {
 		isNewer := h.sealed == nil || h.sealed.Lease.Epoch < l.Epoch
 		if !h.shared && isNewer {
 			h.sealed = &SealedGrant{Lease: *l, Receipt: seal, Reservation: h.wanted.Reservation}
-			h.sealed.Lease.Ordinal = h.request.Ordinal // Peer 0.8: its responses lack it
 		}
 	}
 }

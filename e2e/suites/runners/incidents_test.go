@@ -104,7 +104,6 @@ func (d *deployment) upgradeAuthority() {
 	require.NoError(d.t, d.team.Authority.Restart(d.t.Context()))
 }
 
-// Under the previous release, only a job with the input renews its lease.
 func outlastUpgrade(t *testing.T, ready func()) {
 	d := newTeam(t, previousRelease).withRunner(t, installedSidecar()).newDeployment(t)
 	d.startPipeline(packagedShell, d.readPrintedJob(componentJob.text))

@@ -8,13 +8,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
-const (
-	keepingPipeline = "pipeline-77"
-	exitQuarantined = 118
-)
+const keepingPipeline = "pipeline-77"
 
-// The steps are those of docs/operate/upgrade.md. The keep itself lasts from the old release to the old release.
-func TestSharedBesideKeep_LeavesNoQuarantineIfItEndsBeforeGoingBack(t *testing.T) {
+// The keep lasts from the old release to the old release, and the shared leases beside it outlast the way back.
+func TestSharedBesideKeep_LeavesNoQuarantineAfterGoingBack(t *testing.T) {
 	t.Parallel()
 	for name, openStore := range map[string]func(testing.TB) string{
 		"sqlite":   func(testing.TB) string { return "" },
@@ -23,13 +20,13 @@ func TestSharedBesideKeep_LeavesNoQuarantineIfItEndsBeforeGoingBack(t *testing.T
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			m := installRelease(t, previousRelease(t), openStore(t))
-			for _, test := range m.upgradeAndTestBesideKeep() {
+			tests := m.upgradeAndTestBesideKeep()
+			m.rollBackSidecars()
+			m.rollBackAllReplicas()
+			for _, test := range tests {
 				test.goesOn("")
 				test.requireExit(0)
 			}
-			require.NotContains(t, m.userWith(m.new).mustRun("leases"), "shared")
-			m.rollBackSidecars()
-			m.rollBackAllReplicas()
 
 			old := m.userWith(m.old)
 			old.startJob(m.nodes[0], prod, "true", "--wait", "1s").requireExit(exitBusy)
@@ -38,18 +35,6 @@ func TestSharedBesideKeep_LeavesNoQuarantineIfItEndsBeforeGoingBack(t *testing.T
 			require.NotContains(t, old.mustRun("audit", prod), "scope-quarantined")
 		})
 	}
-}
-
-// This is the control of the test above, and the reason for its steps.
-func TestSharedBesideKeep_IsQuarantinedByThePreviousRelease(t *testing.T) {
-	t.Parallel()
-	m := installRelease(t, previousRelease(t), "")
-	m.upgradeAndTestBesideKeep()
-	m.rollBackAllReplicas()
-
-	old := m.userWith(m.old)
-	old.startJob(m.nodes[0], prod, "true", "--wait", "1m").requireExit(exitQuarantined)
-	require.Contains(t, old.mustRun("audit", prod), "scope-quarantined")
 }
 
 // upgradeAndTestBesideKeep keeps prod with the old programs, upgrades all of them, and returns two running tests.

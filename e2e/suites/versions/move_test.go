@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
+	"golang.org/x/mod/semver"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
@@ -90,7 +91,7 @@ func testMoveUnderARunningJob(t *testing.T, from release) {
 	s.installProgram("forgeyard-authority", s.old)
 	err = a.Resurrect(t.Context())
 	require.Error(t, err)
-	if from.version < "0.4" { // it knows no move, and takes the mark for a newer schema
+	if semver.Compare("v"+from.version, "v0.4") < 0 { // it knows no move, and takes the mark for a newer schema
 		require.ErrorContains(t, err, "the file has 999999")
 	} else {
 		require.Equal(t, 2, strings.Count(err.Error(), "was moved to Postgres"), "the log has both starts: %v", err)

@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 )
 
-// Peer 0.8: its command names no step, and its sidecar refuses none.
-func TestRetry_IsRefusedOnlyIfCommandAndSidecarAreNew(t *testing.T) {
+// Both releases name a step in the same way, and each sidecar reads the attempts that the other one has stored.
+func TestRetry_IsRefusedInEachMixOfVersions(t *testing.T) {
 	t.Parallel()
 	m := &machine{t: t, Stack: fixture.New(t)}
 	m.old, m.new = buildVersions(t, previousRelease(t))
@@ -40,10 +40,10 @@ func TestRetry_IsRefusedOnlyIfCommandAndSidecarAreNew(t *testing.T) {
 	}
 	require.Equal(t, "137", attempt(m.new, "kill -9 $$"))
 	require.Equal(t, "118", attempt(m.new, "true"))
-	require.Equal(t, "0", attempt(m.old, "true"))
+	require.Equal(t, "118", attempt(m.old, "true"))
 
 	restartAs(m.old)
-	require.Equal(t, "0", attempt(m.new, "true"))
+	require.Equal(t, "118", attempt(m.new, "true"))
 	restartAs(m.new)
 	require.Equal(t, "118", attempt(m.new, "true"))
 }

@@ -65,6 +65,7 @@ func broken() map[string][]string {
 		"heads": {"heads.go:4: ", "heads.go:6: ", "heads.go:8: ", "heads.go:10: ", "heads.go:12: "},
 		"releases": {
 			"releases.go:3: is for a peer of 0.1", "releases.go:5: does not name", "releases.go:7: does not name", "client.py:1: is for a peer of 0.2",
+			"releases.go:18: does not name",
 		},
 		"test-commands": {"shared/common: has few tests", "shared/lease: the command in its doc.go finds no tests at ./shared/gone"},
 		"size":          {"shared/lease/long.go: 604 lines", "Long has 87 lines"},

@@ -17,18 +17,20 @@ var (
 	peerMark = regexp.MustCompile(`\bPeer (\d+\.\d+):`)
 	// releaseMark also matches the marks of code that stays: it reads stored data.
 	releaseMark = regexp.MustCompile(`\b(Peer|Data) \d+\.\d+:`)
-	oldProgram  = regexp.MustCompile(
-		`(?i)\b(old|older|earlier) (sidecar|authorit(y|ies)|replica|client|program|peer|release|version)s?\b|\b(of|before|since|until|release) 0\.[1-9]\b[^.\d]`)
+	oldProgram  = regexp.MustCompile(`(?i)\b(old|older|earlier) (sidecar|authorit(y|ies)|replica|client|program|peer|release|version)s?\b`)
+	// releaseNumber also matches a figure, as in "a share of 0.25 s".
+	releaseNumber = regexp.MustCompile(`(?i)\b(?:of|before|since|until|release) (\d+\.\d+)\b[^.\d]`)
 )
 
 // checkOldReleasesAreNamed requires a mark in each comment of the product that speaks of an old release.
 // It rejects the mark of a peer that is older than the release before this one.
 func checkOldReleasesAreNamed(t *Tree) []string {
-	called, err := t.listCalledReleases()
+	releases, err := t.listReleases()
 	if err != nil {
 		return []string{err.Error()}
 	}
-	out := t.findUnmarkedComments()
+	called := releases[max(0, len(releases)-2):]
+	out := t.findUnmarkedComments(releases)
 	err = t.walkTextFiles(func(path, text string) {
 		for _, m := range peerMark.FindAllStringSubmatchIndex(text, -1) {
 			release := text[m[2]:m[3]]
@@ -45,8 +47,8 @@ func checkOldReleasesAreNamed(t *Tree) []string {
 	return out
 }
 
-// listCalledReleases returns the release of this tree and the one before it, such as 0.5 and 0.6.
-func (t *Tree) listCalledReleases() ([]string, error) {
+// listReleases returns numbers such as 0.5, the oldest first. The last one is that of this tree.
+func (t *Tree) listReleases() ([]string, error) {
 	text, err := os.ReadFile(filepath.Join(t.root, releaseList))
 	if err != nil {
 		return nil, fmt.Errorf("read the releases: %w", err)
@@ -55,11 +57,10 @@ func (t *Tree) listCalledReleases() ([]string, error) {
 	for _, m := range listedRelease.FindAllStringSubmatch(string(text), -1) {
 		all = append(all, m[1])
 	}
-	all = slices.Compact(all)
-	return all[max(0, len(all)-2):], nil
+	return slices.Compact(all), nil
 }
 
-func (t *Tree) findUnmarkedComments() []string {
+func (t *Tree) findUnmarkedComments(releases []string) []string {
 	var out []string
 	for _, p := range t.Packages {
 		if p.isTestHarness() {
@@ -68,11 +69,20 @@ func (t *Tree) findUnmarkedComments() []string {
 		for f := range p.eachSourceFile {
 			for _, comment := range f.Syntax.Comments {
 				text := strings.Join(strings.Fields(comment.Text()), " ") + " "
-				if oldProgram.MatchString(text) && !releaseMark.MatchString(text) {
+				if mentionsOldRelease(text, releases) && !releaseMark.MatchString(text) {
 					out = append(out, t.formatPosition(f, comment)+": does not name its release with Peer or Data")
 				}
 			}
 		}
 	}
 	return out
+}
+
+func mentionsOldRelease(comment string, releases []string) bool {
+	for _, m := range releaseNumber.FindAllStringSubmatch(comment, -1) {
+		if slices.Contains(releases, m[1]) {
+			return true
+		}
+	}
+	return oldProgram.MatchString(comment)
 }

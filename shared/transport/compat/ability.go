@@ -11,17 +11,14 @@ type Name string
 const (
 	// News: the authority sends grants on the stream of the session.
 	News Name = "news"
-	// Interruptions: a sidecar reports that a job did not end by itself.
-	Interruptions Name = "interruptions"
-	// EndsWithJob: an authority gives the timed block to the lost runner of a hold that ends with its job.
-	EndsWithJob Name = "ends-with-job"
 	// JobSteps: a sidecar ends a hold that has a job_pid with its job, and stops the running step after an early end.
 	JobSteps Name = "job-steps"
 )
 
 // List returns the abilities of this version, in the form in which they are announced.
 //
-// Peer 0.8: it sends no request to a side that leaves one of them out.
+// Peer 0.9: it refuses an authority without ends-with-job, sends no news to a sidecar without news, and logs each other
+// name that is missing.
 func List() []string {
 	return []string{
 		"node-tenants", "token-nodes", "silent-nodes", "work", "pages", "list-filters", "audit-filters",

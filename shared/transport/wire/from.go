@@ -150,7 +150,7 @@ func FromAnswer(m *pb.Answer) (lease.Answer, error) {
 	return a, nil
 }
 
-// FromEffect masks secrets in the operation. Peer 0.8: its sidecar sends the whole path.
+// FromEffect masks secrets in the operation, so that none is stored or shown whatever the other side has sent.
 func FromEffect(m *pb.Effect) (effect.Effect, error) {
 	s, err := scope.Parse(m.GetScope())
 	if err != nil {

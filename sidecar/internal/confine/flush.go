@@ -6,7 +6,6 @@ import (
 	"context"
 	"net/netip"
 	"syscall"
-	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
@@ -16,9 +15,6 @@ import (
 
 // This file keeps a release from overtaking what the job has sent. It waits until the sidecar has that. The release
 // then waits for the providers.
-
-// oldSettleTimeout is for a sidecar that names none. Peer 0.8.
-const oldSettleTimeout = 10 * time.Second
 
 // Drain blocks until the sidecar has what the job has sent before it ended, or until ctx ends. It returns nil if
 // nothing is lost.

@@ -68,19 +68,6 @@ func (s sidecarClient) askForProviders(ctx context.Context) (providers jobnet.Pr
 	return providers, err
 }
 
-// ErrNoDefaultFence says that a sidecar would refuse each host that is no provider.
-//
-// Peer 0.8: it is such a sidecar.
-var ErrNoDefaultFence = errors.New("the sidecar is of release 0.8")
-
-// LacksDefaultFence reports whether the sidecar at this socket responds, and is one of ErrNoDefaultFence.
-func LacksDefaultFence(ctx context.Context, socket string) bool {
-	var providers jobnet.ProvidersResponse
-	request := jobnet.ConnectRequest{ListProviders: &jobnet.ListProvidersRequest{}}
-	err := newSidecarClient(Config{Socket: socket}).askQuestion(ctx, request, &providers)
-	return err == nil && !providers.CanPassUnlisted
-}
-
 // hasProviderForHost reports whether a provider of a hold has this very name, at any port.
 func (s sidecarClient) hasProviderForHost(host string) bool {
 	for _, hold := range s.cfg.Holds {

@@ -74,6 +74,7 @@ func newSocketFixture(t *testing.T, isProvider bool) *socketFixture {
 	require.NoError(t, err)
 	unix.Close(f.plan.FD)
 	t.Cleanup(f.Close)
+	f.settleTimeout = waitTimeout
 	f.sockets.paths.engines = []string{f.engine.Path}
 	if isProvider {
 		f.sockets.paths.patterns = []string{f.engine.Path}

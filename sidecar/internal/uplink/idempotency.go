@@ -73,8 +73,6 @@ func (u *Uplink) InspectKey(ctx context.Context, r idempotency.Caller) (idempote
 }
 
 // WatchKey implements once.Authority.
-//
-// Peer 0.8: it ignores the watch, and sends no hint.
 func (u *Uplink) WatchKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
 	return u.sendKeyRequestWithRetry(ctx, r, func(m *pb.IdempotencyRequest) {
 		m.Action = &pb.IdempotencyRequest_Inspect{Inspect: &pb.InspectAttempt{Watch: true}}

@@ -22,7 +22,7 @@ func (l Lost) mapLeases(change func(*lease.Lease)) Lost {
 
 // detachListings returns l without the listings of devices, and a trailer with them. Without any listing the trailer
 // is empty.
-// Peer 0.8: it replaces every listing by that of the trailer.
+// Peer 0.9: it replaces every listing by that of the trailer.
 func (l Lost) detachListings() (_ Lost, trailer []byte) {
 	var listings []string
 	l = l.mapListings(func(listing string) string {

@@ -81,11 +81,11 @@ func TestCheckIn_HasListingsInItsTrailer(t *testing.T) {
 	require.Equal(t, lost, attached)
 }
 
-// A replica of 0.8 rejects a check-in with any other field, and the failover becomes a data loss. So a new
+// A replica of 0.9 rejects a check-in with any other field, and the failover becomes a data loss. So a new
 // field of a record must go into laterFields. Do not change the file.
-func TestCheckIn_HasOnlyTheFieldsOfRelease08(t *testing.T) {
+func TestCheckIn_HasOnlyTheFieldsOfRelease09(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("testdata/checkin-0.8.txt")
+	text, err := os.ReadFile("testdata/checkin-0.9.txt")
 	require.NoError(t, err)
 	want := strings.Fields(string(text))
 	// Only the journal of a sidecar sets these fields, and JSON omits them otherwise.

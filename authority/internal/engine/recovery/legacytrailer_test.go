@@ -108,17 +108,6 @@ func TestTrailer_CarriesTheOrdinalEpochOfEachRecord(t *testing.T) {
 	require.Contains(t, values[2], `"ordinal_epochs":{"1":`)
 }
 
-// Peer 0.8: its check-in lacks the epoch.
-func TestDecodeCheckIn_AssumesTheLatestEpochForAnOrdinalWithoutOne(t *testing.T) {
-	t.Parallel()
-	succeeded := Commit{Changes: store.Changes{Scopes: []lease.Record{{Epoch: 7, Ordinal: 42, OrdinalEpoch: 5}}}}
-	withoutTrailer, _ := splitCheckIn(t, Lost{Commits: []Commit{succeeded}})
-
-	in, err := decodeCheckIn(withoutTrailer)
-	require.NoError(t, err)
-	require.Equal(t, lease.OrdinalState{Ordinal: 42, Epoch: 7}, in.Lost.Commits[0].Changes.Scopes[0].OrdinalState())
-}
-
 func TestCheckIn_HasOneJobInItsTrailer(t *testing.T) {
 	t.Parallel()
 	waiters := []waitqueue.Waiter{{ID: "W1"}, {ID: "W2", OneJob: true}}

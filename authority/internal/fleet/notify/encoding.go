@@ -17,8 +17,6 @@ const maxLinesPerNotice = 40
 
 // line is one session or one ended key in a text. Replicas of the version before and after must
 // understand it: fields are only added.
-//
-// Peer 0.8: it takes the line of a key for a session that is not connected to it.
 type line struct {
 	Session    string           `json:"s"`
 	Node       string           `json:"n"`

@@ -240,6 +240,7 @@ func TestAProgramFitsTheReleaseOfItsAuthorityAndTheOneBefore(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ command, authority, want string }{
 		{"v1.4.0", "v1.4.2", ""}, {"v1.3.9", "v1.4.0", ""}, {"v1.9.0", "v2.0.1", ""}, {"unknown", "v1.4.0", ""},
+		{"v0.9.0", "v0.10.0", ""}, {"v0.10.0", "v0.9.0", "newer than"}, {"v0.8.0", "v0.10.0", "more than one release older"},
 		{"v1.2.0", "v1.4.0", "more than one release older"}, {"v1.9.0", "v2.1.0", "more than one release older"},
 		{"v1.5.0 (5c1e07a431b2)", "v1.4.0", "newer than"}, {"v0.0.0-20261228000000-aaaaaaaaaaaa", "v1.4.0", ""},
 		{"v0.0.0-20260302000000-5c1e07a431b2", "v0.0.0-20260301000000-aaaaaaaaaaaa+dirty", "newer than"},

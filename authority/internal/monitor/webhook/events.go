@@ -130,7 +130,7 @@ func (s *Sender) readLease(ctx context.Context, ev *event) (lease.Lease, error) 
 // hasBlockedScope reports whether a line is the end of a lease that has blocked its scope, and neither a
 // reset hook nor the time opens it. The next line about that lease tells of the block.
 //
-// Peer 0.8: the event is sent for the line of the end, as its replicas send it. All replicas share one cursor, which
+// Peer 0.9: the event is sent for the line of the end, as its replicas send it. All replicas share one cursor, which
 // can stop between the two lines.
 func (s *Sender) hasBlockedScope(ctx context.Context, ev *event) (bool, error) {
 	end := ev.line

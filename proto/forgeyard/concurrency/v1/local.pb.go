@@ -2152,7 +2152,6 @@ func (*DetachResponse) Descriptor() ([]byte, []int) {
 
 // An empty request lists every hold that the caller may see. Each field but omit_holds is a filter. With filters, the
 // response lists the caller's own holds that match any of them, and those that share a lease with such a hold.
-// An older sidecar ignores all fields and lists every hold, so check each hold of the response.
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OmitHolds     bool                   `protobuf:"varint,1000,opt,name=omit_holds,json=omitHolds,proto3" json:"omit_holds,omitempty"` // list no holds, whatever the filters say

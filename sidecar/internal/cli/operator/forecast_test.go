@@ -20,7 +20,7 @@ func TestExplainRequest_PrintsTheForecastOfTheAuthority(t *testing.T) {
 		return out.String()
 	}
 	require.Contains(t, explain("The scope is frozen.", "The job fails."), "forecast: The scope is frozen. The job fails.")
-	require.NotContains(t, explain(), "forecast", "an authority of 0.8 sends no forecast")
+	require.NotContains(t, explain(), "forecast")
 }
 
 func TestScopeRows_NameAllThatClosesAScope(t *testing.T) {

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -31,7 +30,7 @@ func endRecovery(ctx context.Context, a *cli.App, seen string) error {
 // writeRecoveryEnd says what opens.
 func writeRecoveryEnd(g *show.Grid, end *pb.RecoveryEnd) {
 	if !end.GetWasNeeded() {
-		g.Line("%s", cmp.Or(end.GetUnchanged(), "no recovery waits for an operator, so nothing was changed")) // Peer 0.8: it sends no text
+		g.Line("%s", end.GetUnchanged())
 		return
 	}
 	g.Line("the recovery has ended: every idle or new scope opens when the nodes of its tenant have reported")

@@ -140,7 +140,6 @@ func (r *reopenRun) reopenScopes(ctx context.Context, a *cli.App, c pb.Concurren
 	if len(got.GetScopes()) == 0 && err != nil {
 		return err
 	}
-	r.refuseMissedContradiction(ctx, a, c, got)
 	return errors.Join(err, r.printResults(a, got))
 }
 

@@ -9,19 +9,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/transport/wire"
-	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 )
 
 // maxLeasesAfterBlock is how many of the newest leases of a scope are searched for a job that has followed a block.
 const maxLeasesAfterBlock = 100
 
-// Why the audit log lacks a contradiction that the command itself has refused.
-const (
-	// A sidecar gets no lease on an open scope.
-	notAuditedAtSidecar = "to put yours into the audit log, repeat the command with an operator's file in --config"
-	// Peer 0.8: its authority does not compare outcomes.
-	notAuditedByAuthority = "the audit log does not have your outcome, because this authority is too old to record it"
-)
+// notAuditedAtSidecar follows a contradiction that the command itself has refused. A sidecar gets no lease on an open
+// scope, so the audit log lacks it.
+const notAuditedAtSidecar = "to put yours into the audit log, repeat the command with an operator's file in --config"
 
 // nameResolvedEffect gives --outcome without --effect to the effect that it was meant for, if somebody has
 // reopened the scope first. The authority can then refuse a contradiction. It stores no outcome twice.
@@ -92,16 +87,15 @@ func selectLastResolved(effects []*pb.ReportedEffect, seenEpoch uint64) (ids []s
 	return ids, last
 }
 
-// checkStoredOutcomes returns the result of a reopening that comes after another one, or nil. auditNote says why
-// the audit log lacks a contradiction.
-func checkStoredOutcomes(e *pb.Evidence, checked *pb.CheckedScope, auditNote string) *pb.Answer {
+// checkStoredOutcomes returns the result of a reopening that comes after another one, or nil.
+func checkStoredOutcomes(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
 	var late *pb.Answer
 	for _, said := range wire.FromResolutions(checked.GetResolutions()) {
 		stored, isStored := findStoredOutcome(e, said.Effect)
 		switch {
 		case !isStored:
 		case stored.Contradicts(said):
-			return newRejection(lease.OutcomeConflict, lease.DescribeConflict(string(said.Outcome), stored.String(), auditNote))
+			return newRejection(lease.OutcomeConflict, lease.DescribeConflict(string(said.Outcome), stored.String(), notAuditedAtSidecar))
 		case late == nil && !isClosed(e):
 			detail := lease.AppendSentence(lease.OpenAlready+lease.TextNotRecorded, stored.String())
 			late = &pb.Answer{Code: string(lease.AlreadyEnded), Detail: detail}
@@ -120,26 +114,4 @@ func findStoredOutcome(e *pb.Evidence, id string) (lease.StoredOutcome, bool) {
 		return lease.StoredOutcome{}, false
 	}
 	return evidence.StoredOutcome()
-}
-
-// refuseMissedContradiction turns the result "open already" into a refusal, if an outcome contradicts the stored one.
-// Peer 0.8: later authorities refuse it themselves.
-func (r *reopenRun) refuseMissedContradiction(ctx context.Context, a *cli.App, c pb.ConcurrencyServiceClient, got *pb.ReopenScopesResponse) {
-	if len(got.GetScopes()) != 1 || len(r.checked[0].GetResolutions()) == 0 {
-		return
-	}
-	result := got.GetScopes()[0]
-	if result.GetAnswer().GetCode() != string(lease.AlreadyEnded) {
-		return
-	}
-	read, err := c.GetEvidence(ctx, &pb.GetEvidenceRequest{Scope: result.GetScope()})
-	if err != nil {
-		a.Say("warning: your outcome may contradict the stored one, which could not be read. See `forgeyard evidence %s`", result.GetScope())
-		return
-	}
-	answer := checkStoredOutcomes(read.GetEvidence(), r.checked[0], notAuditedByAuthority)
-	if answer.GetReason() == string(lease.OutcomeConflict) {
-		result.Open = false
-		result.Answer = answer
-	}
 }

@@ -65,16 +65,3 @@ func TestNameResolvedEffect_OnlyIfNoJobHasFollowed(t *testing.T) {
 		})
 	}
 }
-
-func TestRefuseMissedContradiction_RefusesOnlyTheOppositeOutcome(t *testing.T) {
-	t.Parallel()
-	for outcome, isRefused := range map[string]bool{"failed": true, "succeeded": false, "unknown": false} {
-		t.Run(outcome, func(t *testing.T) {
-			r := &reopenRun{checked: []*pb.CheckedScope{{Scope: prod, Resolutions: []*pb.Resolution{{Effect: "E1", Outcome: outcome}}}}}
-			result := &pb.ReopenedScope{Scope: prod, Open: true, Answer: &pb.Answer{Code: string(lease.AlreadyEnded)}}
-			r.refuseMissedContradiction(t.Context(), &cli.App{}, reopenedScope{}, &pb.ReopenScopesResponse{Scopes: []*pb.ReopenedScope{result}})
-			require.Equal(t, !isRefused, result.GetOpen())
-			require.Equal(t, isRefused, strings.Contains(result.GetAnswer().GetDetail(), "The audit log does not have your outcome"))
-		})
-	}
-}

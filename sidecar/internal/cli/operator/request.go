@@ -79,7 +79,7 @@ func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
 		} else if x.GetDetail() != "" {
 			g.Line("  others may pass it: %s", strings.TrimPrefix(x.GetReason()+": "+x.GetDetail(), ": "))
 		}
-		if sentences := x.GetForecast(); len(sentences) > 0 { // Peer 0.8: its authority sends none
+		if sentences := x.GetForecast(); len(sentences) > 0 {
 			g.Line("  forecast: %s", strings.Join(sentences, " "))
 		}
 	default:

@@ -79,7 +79,7 @@ func (c sidecarClient) reopenUnderHold(ctx context.Context, key string, checked 
 // checkReopening returns the result of a reopening that needs no lease, or nil. A lease raises the epoch, so a
 // mistake would otherwise outdate the command that the user was advised to run. The authority checks all of it again.
 func checkReopening(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
-	if answer := checkStoredOutcomes(e, checked, notAuditedAtSidecar); answer != nil {
+	if answer := checkStoredOutcomes(e, checked); answer != nil {
 		return answer
 	}
 	s := e.GetScope()

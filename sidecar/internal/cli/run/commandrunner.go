@@ -4,7 +4,6 @@ package run
 
 import (
 	"context"
-	"errors"
 	"os"
 	"slices"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/via"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
-	"github.com/forgeyard/concurrency/sidecar/internal/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/leftover"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
@@ -156,11 +154,6 @@ func (r *commandRunner) announceIfUnconfirmed(e client.Event) {
 // startSupervised starts the command, with ssh masters of its own that end with it.
 func (r *commandRunner) startSupervised(c command) (*supervise.Group, error) {
 	group, err := r.network.startInBestNetwork(c)
-	if errors.Is(err, confine.ErrNoDefaultFence) {
-		r.app.Say("%s has a lock but no fence, because %v. Upgrade the sidecar, or add --lock-only", r.request, confine.ErrNoDefaultFence)
-		r.network.closePrepared()
-		group, err = r.network.startInOuterNetwork(c)
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -66,7 +66,7 @@ func (n *jobNetwork) needsOwnNetwork() (bool, error) {
 }
 
 // prepareNetwork builds the network if the command needs one. It is called again after the grant, which can come
-// from another sidecar. It may return confine.ErrNoDefaultFence.
+// from another sidecar.
 func (n *jobNetwork) prepareNetwork() error {
 	isNeeded, err := n.needsOwnNetwork()
 	if !isNeeded {
@@ -87,12 +87,8 @@ func (n *jobNetwork) prepareNetwork() error {
 	if err == nil && mode == control.Fenced {
 		err = n.checkLosesNothing()
 	}
-	if err == nil {
-		return nil
-	}
-	n.closePrepared()
-	if mode == control.Fenced && n.hasOlderSidecar() {
-		return confine.ErrNoDefaultFence
+	if err != nil {
+		n.closePrepared()
 	}
 	return err
 }
@@ -149,12 +145,6 @@ func (n *jobNetwork) checkLosesNothing() error {
 
 // hasUserNamespace reports whether the command of an ordinary user sees only its own user and group.
 func (n *jobNetwork) hasUserNamespace() bool { return n.prepared.Keeper == nil && os.Geteuid() != 0 }
-
-func (n *jobNetwork) hasOlderSidecar() bool {
-	ctx, cancel := context.WithTimeout(context.Background(), wrap.MinOutcomeTimeout)
-	defer cancel()
-	return confine.LacksDefaultFence(ctx, n.app.Socket)
-}
 
 func (n *jobNetwork) explainRefusedSudo() string {
 	if n.prepared != nil && n.hasUserNamespace() {

@@ -128,7 +128,7 @@ func (a *acquirer) checkMayHandOn(ctx context.Context, c *client.Client, own *cl
 	if err != nil {
 		return wrap.HoldsNotListed(a.app, err)
 	}
-	holds = slices.DeleteFunc(holds, func(h *pb.HoldEvent) bool { return h.GetLease() != own.Lease() || !wrap.IsHeld(h) })
+	holds = slices.DeleteFunc(holds, func(h *pb.HoldEvent) bool { return !wrap.IsHeld(h) })
 	if len(holds) > 1 {
 		return fmt.Errorf("--hand-on-to %s: this run would share the lease on %s, which does not end with it; give the option to the run that has acquired it instead",
 			a.flags.handOnTo, own.Scope())

@@ -4,7 +4,6 @@ package run
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -42,8 +41,6 @@ type command struct {
 func (n *jobNetwork) startInBestNetwork(c command) (*supervise.Group, error) {
 	err := n.prepareNetwork()
 	switch {
-	case errors.Is(err, confine.ErrNoDefaultFence):
-		return nil, err
 	case err != nil:
 		return nil, confine.NewRefusedError(err)
 	case n.prepared != nil:

@@ -126,7 +126,7 @@ func TestWaitProgress_PrintsEachForecastOnce(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	p := &waitProgress{out: &out}
-	for _, text := range []string{"", "The job starts.", "The job starts.", "", "The job fails."} { // an authority of 0.8 sends none
+	for _, text := range []string{"", "The job starts.", "The job starts.", "", "The job fails."} {
 		p.event.Place.Forecast = text
 		p.printForecastIfChanged()
 	}

@@ -24,7 +24,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/joblog"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/via"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
-	"github.com/forgeyard/concurrency/sidecar/internal/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -155,7 +154,7 @@ func (r *scopeRun) checkFence(network *jobNetwork, signals <-chan os.Signal) err
 	switch {
 	case takePendingSignal(signals):
 		return r.report.finishRefused(errInterrupted)
-	case err != nil && !errors.Is(err, confine.ErrNoDefaultFence):
+	case err != nil:
 		return r.report.finishNotFenced(err)
 	}
 	return nil
@@ -220,11 +219,9 @@ func (r *scopeRun) releaseWithoutCommand(ctx context.Context, g grant, signals <
 	r.report.recordRelease(released)
 }
 
+// reportMissingFence leaves the report to the job of a remote command, and in a verbose run to reportFencedRequests.
 func (r *scopeRun) reportMissingFence(scopes []string) {
-	switch {
-	case r.remote != nil: // the job prints it
-	case r.flags.verbose: // reportFencedRequests has said it
-	case r.flags.fence == noChoice: // Peer 0.8: its sidecar also names the scopes of other runs
+	if r.remote == nil && !r.flags.verbose {
 		joblog.ReportMissingFence(r.app, scopes)
 	}
 }

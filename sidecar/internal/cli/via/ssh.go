@@ -111,7 +111,7 @@ func (f sshFailure) formatMessage(destination string) string {
 		return fmt.Sprintf(cannotConnect+"Check the host. If many jobs start together, raise MaxStartups of its sshd, or give them a longer --wait", destination)
 	}
 	return fmt.Sprintf("`forgeyard %s` does not run on %s; the command was not started. "+
-		"Install forgeyard 0.8 or later there, and check that the user has a login shell", ServeCommand, destination)
+		"Install forgeyard 0.9 or later there, and check that the user has a login shell", ServeCommand, destination)
 }
 
 // sshRefusals tell a refused key or host key from other errors, which have the same exit code (ssh(1), EXIT STATUS).

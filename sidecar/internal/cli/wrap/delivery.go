@@ -61,7 +61,7 @@ func (w *DeliveryWatch) askSidecar(ctx context.Context, c *client.Client, key st
 	if errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil {
 		return ""
 	}
-	if !isWaiting { // Peer 0.8: it refuses the question.
+	if !isWaiting {
 		w.provider.Store(nil)
 		return ""
 	}

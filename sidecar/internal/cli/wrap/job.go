@@ -108,10 +108,8 @@ func RetryDuringRestart(ctx context.Context, call func(context.Context) error) e
 	}
 }
 
-// ListHolds returns the holds of this user on this machine that the filter selects, and maybe others. An empty
-// filter selects all, which is slow on a node with many. Errors: as for RetryDuringRestart.
-//
-// Peer 0.8: it ignores the filter, so the caller must check each hold.
+// ListHolds returns the holds of this user on this machine that the filter selects, and those that share a lease with
+// them. An empty filter selects all, which is slow on a node with many. Errors: as for RetryDuringRestart.
 func ListHolds(ctx context.Context, c *client.Client, filter *pb.StatusRequest) ([]*pb.HoldEvent, error) {
 	ctx, giveUp := context.WithTimeout(ctx, OutcomeTimeout)
 	defer giveUp()

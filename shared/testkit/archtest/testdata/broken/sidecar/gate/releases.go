@@ -14,3 +14,5 @@ package gate
 // sends no deadline.
 
 // The older lease of the two waits for a share of 0.25 s.
+
+// A journal of 0.10 has no deadline.
