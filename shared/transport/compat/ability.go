@@ -12,6 +12,7 @@ const (
 	// News: the authority sends grants on the stream of the session.
 	News Name = "news"
 	// JobSteps: a sidecar ends a hold that has a job_pid with its job, and stops the running step after an early end.
+	// It stays for good, because a pinned Action and a copied GitLab component ask for it.
 	JobSteps Name = "job-steps"
 )
 

@@ -17,8 +17,8 @@ import (
 // newAbilitiesCommand returns the hidden `forgeyard sidecar abilities`, which prints one ability on each line. Unlike
 // the status, it takes no longer on a node with many holds.
 //
-// The Action and the GitLab component of 0.9 stop a step only if this prints job-steps. Users pin the Action and copy
-// the component, and an upgrade replaces neither. So the subcommand and that ability stay in later releases.
+// The Action and the GitLab component that 0.9 has shipped stop a step only if this prints job-steps. Users pin the
+// Action and copy the component, and an upgrade replaces neither. So this subcommand and that ability stay for good.
 func newAbilitiesCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:    "abilities",
