@@ -112,9 +112,7 @@ func sharePrograms(t *testing.T, r release) string {
 		require.NoError(t, err)
 	}
 	runShell(t, `install -D -t "$2" "$1"/forgeyard*`, source, dir)
-	if r == thisRelease { // as the package does
-		runShell(t, `setcap cap_sys_admin,cap_sys_chroot,cap_setpcap=p "$1/forgeyard-enter"`, dir)
-	}
+	runShell(t, `setcap cap_sys_admin,cap_sys_chroot,cap_setpcap=p "$1/forgeyard-enter"`, dir) // as the package does
 	return dir
 }
 

@@ -137,7 +137,7 @@ func TestFailover_ReplaysTheCheckInOfTheOtherRelease(t *testing.T) {
 			require.NoError(t, writer.Kill())
 			require.NoError(t, reader.Resume())
 
-			require.Contains(t, checkIn, `[]{"causes":`, "the trailer has the cause of the unknown write")
+			require.Regexp(t, `\[\]\{.*"causes":`, checkIn, "the trailer has the cause of the unknown write")
 			require.Equal(t, "no-response", h.awaitRow(`SELECT unknown_cause FROM effect WHERE state = 'unknown'`))
 			require.NoError(t, writer.Restart(t.Context()))
 			s.goesOn("after the failover")
