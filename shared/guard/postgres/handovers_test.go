@@ -7,89 +7,105 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/guard"
 	"github.com/forgeyard/concurrency/shared/guard/postgres"
-	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
 const (
 	holders              = 20
 	connectionsPerHolder = 4
-	// rivals is how many holders may wait for their first commits at a time.
-	rivals = 2
-	// shortTokens is the length of a run without LONG=1.
-	shortTokens = 100
+	// shortRun and longRun are numbers of handovers.
+	shortRun = 100
+	longRun  = 1000
+
+	// Each connection of a holder pays the invoices of one account, so only two holders can pay an invoice twice.
+	// A write to the parent table ledger reaches the guard only with its first row.
+	accountsSchema = `
+		CREATE TABLE ledger (account int, invoice int, token bigint) PARTITION BY LIST (account);
+		CREATE TABLE payments PARTITION OF ledger DEFAULT;
+		CREATE INDEX ON ledger (account, invoice);
+		SELECT forgeyard.fence_table('payments', '` + orders + `')`
 )
 
-// Holders replace each other, and each writes until it is refused. LONG=1 runs for ten minutes.
-func TestHandovers_KeepTheOrderOfCommits(t *testing.T) {
+// Holders replace each other, and each reads and pays until it is refused. LONG=1 plays 1,000 handovers.
+func TestHandovers_PayNothingTwiceAndKeepTheOrderOfCommits(t *testing.T) {
 	t.Parallel()
+	length := int64(shortRun)
+	if os.Getenv("LONG") != "" {
+		length = longRun
+	}
 	for name, isPooled := range map[string]bool{"direct": false, "PgBouncer": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHandovers(t, postgres.Script(), isPooled)
-			h.isOver = func(token int64) bool { return t.Failed() || token > shortTokens }
-			if os.Getenv("LONG") != "" {
-				end := time.Now().Add(10 * time.Minute)
-				h.isOver = func(int64) bool { return t.Failed() || time.Now().After(end) }
-			}
+			h.isOver = func() bool { return t.Failed() || h.admittedHolders.Load() > length }
 			h.play()
 
-			require.Zero(t, h.countLateWrites())
-			require.Positive(t, h.commits.Load())
+			t.Logf("%d holders, %d commits, %d refusals, %d retries", h.admittedHolders.Load(), h.commits.Load(), h.refusals.Load(), h.retries.Load())
+			require.Zero(t, h.countDoublePayments(), "invoices that were paid twice")
+			require.Zero(t, h.countLateWrites(), "commits after one of a newer holder")
 			require.Positive(t, h.refusals.Load())
-			t.Logf("%d tokens, %d commits, %d refusals", h.lastToken.Load(), h.commits.Load(), h.refusals.Load())
+			require.Positive(t, h.retries.Load())
 		})
 	}
 }
 
-func TestHandovers_LoseTheirOrderWithoutTheLocks(t *testing.T) {
+func TestHandovers_GoWrongWithoutEachCheck(t *testing.T) {
 	t.Parallel()
-	withoutLocks := strings.NewReplacer(" FOR SHARE;", ";", "pg_advisory_xact_lock(forgeyard.token_lock", "(forgeyard.token_lock")
-	h := newHandovers(t, withoutLocks.Replace(postgres.Script()), false)
-	h.reportError = t.Logf // a mark can now change under an open transaction, whose next write then fails
-	h.isOver = func(token int64) bool { return token > 10*shortTokens || h.countLateWrites() > 0 }
-	h.play()
+	for name, c := range map[string]struct {
+		check, replacement string
+		countFaults        func(*handovers) int
+	}{
+		"the wait":                  {"pg_advisory_xact_lock(forgeyard.token_key", "(forgeyard.token_key", (*handovers).countLateWrites},
+		"the probe":                 {"fence_writer VALUES (OLD.scope,", "fence_writer VALUES ('',", (*handovers).countDoublePayments},
+		"the check of a statement":  {"PERFORM forgeyard.check_snapshot(", "PERFORM (", (*handovers).countDoublePayments},
+		"the update of each writer": {"(w.transaction, w.began) <>", "(w.transaction, w.began) =", (*handovers).countDoublePayments},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			require.Contains(t, postgres.Script(), c.check)
+			h := newHandovers(t, strings.ReplaceAll(postgres.Script(), c.check, c.replacement), false)
+			h.reportError = t.Logf // a broken guard can also fail a healthy transaction
+			h.isOver = func() bool { return h.lastToken.Load() > longRun || c.countFaults(h) > 0 }
+			h.play()
 
-	require.Positive(t, h.countLateWrites())
+			require.Positive(t, c.countFaults(h))
+		})
+	}
 }
 
 type handovers struct {
 	t  *testing.T
 	db *sql.DB
 	// isOver is asked before each new token.
-	isOver func(token int64) bool
+	isOver func() bool
 	// reportError takes each error that the guard must not cause.
 	reportError func(format string, args ...any)
-	// turns has a value for each holder that is not yet to be replaced.
-	turns chan struct{}
+	// turn is held by the newest holder, until it is to be replaced.
+	turn sync.Mutex
 
-	lastToken, commits, refusals atomic.Int64
+	lastToken, admittedHolders, commits, refusals, retries atomic.Int64
 }
 
 func newHandovers(t *testing.T, script string, isPooled bool) *handovers {
-	exectest.SkipIfShort(t)
-	server, err := pgtest.New(t.Context(), pgtest.Options{Settings: map[string]string{"fsync": "off", "track_commit_timestamp": "on"}})
-	require.NoError(t, err)
-	t.Cleanup(server.Stop)
+	server := startServer(t, map[string]string{"track_commit_timestamp": "on"})
 	port := server.Port
 	if isPooled {
 		port = pgtest.Bouncer(t, uint16(port))
 	}
 	db := open(t, fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable&default_query_exec_mode=simple_protocol", port))
 	db.SetMaxIdleConns(holders * connectionsPerHolder)
-	require.NoError(t, run(t, db, script, `CREATE TABLE orders (token bigint)`, `SELECT forgeyard.fence_table('orders', '`+orders+`')`))
-	return &handovers{t: t, db: db, reportError: t.Errorf, turns: make(chan struct{}, rivals)}
+	require.NoError(t, run(t, db, script, accountsSchema))
+	return &handovers{t: t, db: db, reportError: t.Errorf}
 }
 
 func (h *handovers) play() {
@@ -99,9 +115,9 @@ func (h *handovers) play() {
 	for range holders {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				h.turns <- struct{}{}
+				h.turn.Lock()
 				token := h.lastToken.Add(1)
-				if h.isOver(token) {
+				if h.isOver() {
 					stop()
 				}
 				h.hold(ctx, token)
@@ -113,14 +129,17 @@ func (h *handovers) play() {
 
 // hold writes on all connections until each is refused. After a few commits it lets the next holder come.
 func (h *handovers) hold(ctx context.Context, token int64) {
-	endTurn := sync.OnceFunc(func() { <-h.turns })
+	endTurn := sync.OnceFunc(h.turn.Unlock)
 	defer endTurn()
+	if token%3 == 0 {
+		endTurn() // two newer holders race
+	}
 	var commits atomic.Int64
 	var wg sync.WaitGroup
 	for connection := range connectionsPerHolder {
 		random := rand.New(rand.NewPCG(uint64(token), uint64(connection)))
 		wg.Go(func() {
-			for ctx.Err() == nil && h.write(token, random, &commits) {
+			for ctx.Err() == nil && h.write(token, connection, random, &commits) {
 				if commits.Load() > token%16 {
 					endTurn()
 				}
@@ -131,51 +150,84 @@ func (h *handovers) hold(ctx context.Context, token int64) {
 }
 
 // write runs one transaction, and reports whether the holder may go on.
-func (h *handovers) write(token int64, random *rand.Rand, commits *atomic.Int64) bool {
+func (h *handovers) write(token int64, account int, random *rand.Rand, commits *atomic.Int64) bool {
 	level := isolationLevels[random.IntN(len(isolationLevels))]
-	err := run(h.t, h.db, append([]string{isolate(level)}, drawStatements(token, random)...)...)
-	failure, _ := errors.AsType[*pgconn.PgError](err)
-	hasOldSnapshot := failure != nil && failure.Code == "40001" && level != "READ COMMITTED"
+	statements, mayNeedRetry := drawStatements(token, account, level, random)
+	err := run(h.t, h.db, append([]string{isolate(level)}, statements...)...)
 	switch {
 	case err == nil:
-		commits.Add(1)
 		h.commits.Add(1)
+		if commits.Add(1) == 1 {
+			h.admittedHolders.Add(1)
+		}
 	case errors.Is(err, guard.ErrStale):
 		h.refusals.Add(1)
 		return false
-	case !hasOldSnapshot: // such as a deadlock
-		h.reportError("token %d under %s: %v", token, level, err)
+	case mayNeedRetry && sqlState(err) == serializationFailure:
+		h.retries.Add(1)
+	default: // such as a deadlock
+		h.reportError("token %d under %s: %v in %q", token, level, err, statements)
 		return false
 	}
 	return true
 }
 
-func drawStatements(token int64, random *rand.Rand) []string {
+// drawStatements returns a transaction that pays the next invoice of an account, or only reads it.
+func drawStatements(token int64, account int, level string, random *rand.Rand) (statements []string, mayNeedRetry bool) {
 	call := fmt.Sprintf(`SELECT forgeyard.fence('%s', %d, 'L%[2]d')`, orders, token)
 	callForTwoSlots := fmt.Sprintf(`SELECT forgeyard.fence('%s', %d, 'L%[2]d', '{1,0}')`, orders, token)
 	setting := fmt.Sprintf(`SET LOCAL forgeyard.fence = '%s,%d,L%[2]d'`, orders, token)
-	insert := fmt.Sprintf(`INSERT INTO orders VALUES (%d)`, token)
+	table := []string{"payments", "ledger"}[random.IntN(2)]
+	next := fmt.Sprintf(`(SELECT coalesce(max(invoice), 0) + 1 FROM payments WHERE account = %d)`, account)
+	read := fmt.Sprintf(`SELECT set_config('test.invoice', %s::text, true)`, next)
+	pay := fmt.Sprintf(`INSERT INTO %s VALUES (%d, current_setting('test.invoice')::int, %d)`, table, account, token)
+	readAndPay := fmt.Sprintf(`INSERT INTO %s VALUES (%d, %s, %d)`, table, account, next, token)
 	work := fmt.Sprintf(`SELECT pg_sleep(%f)`, random.Float64()*0.01)
-	shapes := [][]string{
-		{call, insert, work},
-		{callForTwoSlots, work, insert},
-		{work, call, insert},
-		{setting, insert, work, insert},
-		{"SAVEPOINT a", call, insert, "ROLLBACK TO a", work, call, insert},
-		{setting, "SAVEPOINT a", insert, "ROLLBACK TO a", work, insert},
-		{"SAVEPOINT a", call, "RELEASE a", work, insert},
-		{call, "SAVEPOINT a", insert, "ROLLBACK TO a", insert, work},
+
+	byCall := [][]string{
+		{call, read, pay, work},
+		{call, read, work},
+		{callForTwoSlots, read, work, pay},
+		{work, call, readAndPay},
+		{"SAVEPOINT a", call, readAndPay, "ROLLBACK TO a", work, call, read, pay},
+		{"SAVEPOINT a", call, "RELEASE a", read, work, pay},
+		{call, read, "SAVEPOINT a", pay, "ROLLBACK TO a", pay, work},
 	}
-	return shapes[random.IntN(len(shapes))]
+	byTable := [][]string{
+		{setting, readAndPay},
+		{setting, readAndPay, work, read, pay},
+		{setting, "SAVEPOINT a", readAndPay, "ROLLBACK TO a", work, readAndPay},
+		{setting, "SAVEPOINT a", readAndPay, "RELEASE a", work},
+	}
+	// Under READ COMMITTED, nothing can guard a read before the first fenced statement.
+	readFirst := [][]string{
+		{read, work, call, pay},
+		{setting, read, work, pay},
+	}
+	if level != readCommitted {
+		shapes := slices.Concat(byCall, byTable, readFirst)
+		return shapes[random.IntN(len(shapes))], true
+	}
+	if random.IntN(2) == 0 {
+		return byTable[random.IntN(len(byTable))], true
+	}
+	return byCall[random.IntN(len(byCall))], false
+}
+
+func (h *handovers) countDoublePayments() int {
+	return h.count(`SELECT count(*) - count(DISTINCT (account, invoice)) FROM payments`)
 }
 
 // countLateWrites counts the rows that were committed after a row with a higher token.
-func (h *handovers) countLateWrites() (late int) {
-	const query = `SELECT count(*) FROM (
-		SELECT token, max(token) OVER (ORDER BY pg_xact_commit_timestamp(xmin), token) AS highest FROM orders
-	) AS ordered WHERE token < highest`
-	if err := h.db.QueryRow(query).Scan(&late); err != nil {
+func (h *handovers) countLateWrites() int {
+	return h.count(`SELECT count(*) FROM (
+		SELECT token, max(token) OVER (ORDER BY pg_xact_commit_timestamp(xmin), token) AS highest FROM payments
+	) AS ordered WHERE token < highest`)
+}
+
+func (h *handovers) count(query string) (n int) {
+	if err := h.db.QueryRow(query).Scan(&n); err != nil {
 		h.t.Error(err)
 	}
-	return late
+	return n
 }

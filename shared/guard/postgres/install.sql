@@ -11,6 +11,8 @@
 --
 -- SQLSTATE YF001: the token is below one that was seen. YF002: it came with
 -- another lease before. YF003: a write to a fenced table without a token.
+-- 40001: the transaction has begun to read before the last commit of the holder
+-- before. Retry it.
 
 -- Two installers at once would fail on each other's catalogue rows.
 DO $$ BEGIN PERFORM pg_advisory_xact_lock(hashtext('forgeyard.fence')); END $$;
@@ -25,12 +27,35 @@ DO $$ BEGIN
 			slot integer NOT NULL CHECK (slot >= 0),
 			epoch bigint NOT NULL CHECK (epoch > 0),
 			lease text COLLATE "C" NOT NULL CHECK (lease <> ''),
-			-- Data 0.8: its fence writes here who has shown the token last, and this one writes 0
-			-- and -infinity. A restored dump counts its transactions anew, so the number needs the time.
+			-- Who has raised the mark. A restored dump counts its transactions anew, so the number needs the time.
 			transaction xid8 NOT NULL,
 			began timestamptz NOT NULL,
+			-- Two more columns are added below, for new and upgraded databases alike.
 			PRIMARY KEY (scope, slot)
 		) WITH (fillfactor = 50);
+	END IF;
+	IF to_regclass('forgeyard.fence_writer') IS NULL THEN
+		-- The last transaction of each connection that has shown the token of a mark.
+		CREATE TABLE forgeyard.fence_writer (
+			scope text COLLATE "C" NOT NULL,
+			slot integer NOT NULL,
+			-- A row without a writer conflicts with all rows of its mark. It is a probe, and is never committed.
+			writer integer,
+			transaction xid8,
+			began timestamptz,
+			EXCLUDE USING gist (
+				int8range(hashtextextended(scope, slot), hashtextextended(scope, slot), '[]') WITH &&,
+				int4range(writer, writer, '[]') WITH &&)
+		) WITH (fillfactor = 20);
+		-- Under SERIALIZABLE, probes in this index would make the handovers of unrelated scopes fail each other.
+		CREATE UNIQUE INDEX ON forgeyard.fence_writer (scope, slot, writer) WHERE writer IS NOT NULL;
+		-- Otherwise a publication of all tables would refuse each update.
+		ALTER TABLE forgeyard.fence_writer REPLICA IDENTITY FULL;
+		-- A ring of the last retired tokens, and its position.
+		FOR i IN 0..15 LOOP
+			EXECUTE format('CREATE SEQUENCE forgeyard.retired_%s MINVALUE -9223372036854775808', i);
+		END LOOP;
+		CREATE SEQUENCE forgeyard.retired_position MINVALUE 0 MAXVALUE 15 CYCLE;
 	END IF;
 END $$;
 GRANT USAGE ON SCHEMA forgeyard TO PUBLIC;
@@ -71,13 +96,26 @@ BEGIN
 	RETURN own;
 END $$;
 
--- The lock on the row of a mark keeps the order of holders. Each transaction has it until its end: shared if
--- its token is that of the mark, and exclusive if it has raised the mark.
+-- Three rules protect each slot of a scope.
 --
--- Shared row locks pass a waiting exclusive one, and could starve a newer holder. So each token also has an
--- advisory lock, with this key. Its holder shares that lock, and a newer one takes it to replace the token.
-CREATE OR REPLACE FUNCTION forgeyard.token_lock(name text, slot integer, token bigint) RETURNS bigint
+-- Order. Each token has an advisory lock. A transaction shares the lock of its token until it ends, and a newer holder
+-- takes that lock exclusively to raise the mark. While it waits, the older holder gets no further share.
+--
+-- Snapshots. Postgres takes a snapshot before a statement waits, so the snapshot can lack the commit that the statement
+-- has waited for. Each transaction therefore records itself, in the mark if it raises it, and otherwise in the row of its
+-- connection in fence_writer. A newer holder fails unless its snapshot has all these transactions. No two open
+-- transactions lock the same row, so they run in parallel and need no multixact.
+--
+-- Retries. That failure rolls back the new mark, and a busy older holder could fail each retry too. So the newer holder
+-- first retires the older token in a sequence, which no rollback undoes.
+
+-- token_key is the key of a token's advisory lock. Data 0.9: its fence uses the same keys.
+CREATE OR REPLACE FUNCTION forgeyard.token_key(name text, slot integer, token bigint) RETURNS bigint
 LANGUAGE sql IMMUTABLE AS $$ SELECT pg_catalog.hashtextextended(name || '#' || slot::text, token) $$;
+
+-- keeps_snapshot says whether all statements of this transaction read with the snapshot of the first.
+CREATE OR REPLACE FUNCTION forgeyard.keeps_snapshot() RETURNS boolean
+LANGUAGE sql STABLE AS $$ SELECT pg_catalog.current_setting('transaction_isolation') IN ('repeatable read', 'serializable') $$;
 
 -- token_note says in the setting forgeyard.noted that this transaction has shown a token. Anybody can set
 -- that, so check_fence compares it with the mark again.
@@ -106,8 +144,64 @@ BEGIN
 		RAISE EXCEPTION 'two leases show token % of %: % came after %', token, seen.scope, lease, seen.lease
 			USING ERRCODE = 'YF002', HINT = 'A sound authority never gives one token to two. Tell its operators: its history was cut, or somebody forges tokens.' || copied;
 	END IF;
-	RAISE EXCEPTION '% was given to somebody else: token % of lease % came after a higher one, whose transaction is still open', seen.scope, token, lease
+	RAISE EXCEPTION '% was given to somebody else: token % of lease % came after a higher one, whose transaction is still open or is being retried', seen.scope, token, lease
 		USING ERRCODE = 'YF001', HINT = lost;
+END $$;
+
+CREATE OR REPLACE FUNCTION forgeyard.is_retired(key bigint) RETURNS boolean
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM generate_series(0, 15) i WHERE pg_sequence_last_value(format('forgeyard.retired_%s', i)::regclass) = key)
+$$;
+
+-- refuse_snapshot retires the token former, and fails a transaction that has begun to read too early.
+CREATE OR REPLACE FUNCTION forgeyard.refuse_snapshot(name text, n integer, former bigint) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	key bigint := forgeyard.token_key(name, n, former);
+BEGIN
+	IF former IS NOT NULL AND NOT forgeyard.is_retired(key) THEN
+		PERFORM setval(format('forgeyard.retired_%s', nextval('forgeyard.retired_position'))::regclass, key);
+	END IF;
+	RAISE serialization_failure USING MESSAGE = format('could not serialize access: another transaction has used %s since this one began to read', name),
+		HINT = 'Retry this transaction. To prevent that, commit one call of forgeyard.fence under READ COMMITTED as the first step '
+			'of each holder, before you start parallel writers.';
+END $$;
+
+-- hand_over is the trigger of a mark that gets another token. It waits for the open transactions of the older token,
+-- and moves their records into the mark. Above READ COMMITTED, it also checks the snapshot.
+-- Data 0.8: it is a trigger, because that fence takes no advisory lock, and a call of it can outlast the installation.
+CREATE OR REPLACE FUNCTION forgeyard.hand_over() RETURNS trigger
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	probe tid;
+	reads_since timestamptz := CASE
+		WHEN forgeyard.keeps_snapshot() THEN transaction_timestamp()
+		WHEN pg_trigger_depth() > 1 THEN statement_timestamp() -- a write to a fenced table
+		ELSE 'infinity' -- a call of fence: the next statement takes a new snapshot
+	END;
+BEGIN
+	PERFORM pg_advisory_xact_lock(forgeyard.token_key(OLD.scope, OLD.slot, OLD.epoch));
+	-- Data 0.9: its transactions leave no record, so only a snapshot from after the installation surely has them.
+	IF forgeyard.is_installed_since(reads_since) THEN
+		PERFORM forgeyard.refuse_snapshot(OLD.scope, OLD.slot, OLD.epoch);
+	END IF;
+	BEGIN
+		-- Above READ COMMITTED, this fails on a row that was updated since the snapshot.
+		WITH ended AS (
+			DELETE FROM forgeyard.fence_writer w WHERE w.scope = OLD.scope AND w.slot = OLD.slot AND w.writer IS NOT NULL
+			RETURNING w.transaction
+		)
+		SELECT array_agg(transaction) || OLD.transaction INTO NEW.former_transactions FROM ended;
+		IF forgeyard.keeps_snapshot() THEN
+			-- No query sees a row that was inserted since the snapshot, but a constraint does.
+			INSERT INTO forgeyard.fence_writer VALUES (OLD.scope, OLD.slot) RETURNING ctid INTO probe;
+			DELETE FROM forgeyard.fence_writer WHERE ctid = probe;
+		END IF;
+	EXCEPTION WHEN serialization_failure OR exclusion_violation THEN
+		PERFORM forgeyard.refuse_snapshot(OLD.scope, OLD.slot, OLD.epoch);
+	END;
+	NEW.former_epoch := OLD.epoch;
+	RETURN NEW;
 END $$;
 
 -- raise_mark replaces the token former, or NULL, when its open transactions have ended. If another transaction
@@ -116,12 +210,14 @@ CREATE OR REPLACE FUNCTION forgeyard.raise_mark(name text, n integer, former big
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	IF former IS NULL THEN
-		INSERT INTO forgeyard.fence_mark VALUES (name, n, token, raise_mark.lease, '0', '-infinity') ON CONFLICT DO NOTHING;
+		INSERT INTO forgeyard.fence_mark VALUES (name, n, token, raise_mark.lease, pg_current_xact_id(), transaction_timestamp())
+		ON CONFLICT DO NOTHING;
 		RETURN FOUND;
 	END IF;
-	PERFORM pg_advisory_xact_lock(forgeyard.token_lock(name, n, former));
+	-- hand_over takes this lock too, but only after the row. A transaction that waits here has not locked the row.
+	PERFORM pg_advisory_xact_lock(forgeyard.token_key(name, n, former));
 	UPDATE forgeyard.fence_mark m
-	SET epoch = token, lease = raise_mark.lease, transaction = '0', began = '-infinity'
+	SET epoch = token, lease = raise_mark.lease, transaction = pg_current_xact_id(), began = transaction_timestamp()
 	WHERE m.scope = name AND m.slot = n AND m.epoch = former;
 	IF NOT FOUND THEN
 		RAISE no_data_found; -- only a rollback releases the advisory lock
@@ -131,22 +227,49 @@ EXCEPTION
 	WHEN no_data_found THEN
 		RETURN false;
 	WHEN serialization_failure THEN
-		RAISE serialization_failure USING MESSAGE = SQLERRM, DETAIL = format('Another transaction has used %s since this one began.', name),
-			HINT = 'Retry this transaction. To prevent that, commit one call of forgeyard.fence before you start parallel writers.';
+		PERFORM forgeyard.refuse_snapshot(name, n, NULL); -- for its hint
 END $$;
 
--- Data 0.8: callers of its fence can wait for a mark during the installation, and take no advisory lock.
--- queue_behind_old_fence keeps shared locks from passing them.
-CREATE OR REPLACE FUNCTION forgeyard.queue_behind_old_fence(mark forgeyard.fence_mark) RETURNS void
+-- claim_writer returns a number that no other open transaction has. It is the process number of this connection, which
+-- Postgres reuses, so a mark has only about max_connections rows in fence_writer.
+CREATE OR REPLACE FUNCTION forgeyard.claim_writer() RETURNS integer
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	process_numbers constant integer := 262144; -- the most that Postgres has
+	writer integer := nullif(current_setting('forgeyard.writer', true), '');
 BEGIN
-	IF forgeyard.is_noted(forgeyard.token_note(mark.scope, mark.slot, mark.epoch, mark.lease)) THEN
-		RETURN; -- they wait for this transaction
+	IF writer IS NULL THEN -- pg_locks is slow, so a connection reads it once
+		SELECT split_part(virtualtransaction, '/', 1) INTO STRICT writer FROM pg_locks WHERE pid = pg_backend_pid() LIMIT 1;
+		PERFORM set_config('forgeyard.writer', writer::text, false);
 	END IF;
-	PERFORM FROM pg_locks l JOIN pg_database d ON d.oid = l.database
-	WHERE d.datname = current_database() AND l.relation = 'forgeyard.fence_mark'::regclass AND l.mode = 'RowExclusiveLock';
+	-- A prepared transaction keeps its number while the connection goes on.
+	WHILE NOT pg_try_advisory_xact_lock(hashtextextended('forgeyard.writer', writer)) LOOP
+		writer := writer + process_numbers;
+	END LOOP;
+	RETURN writer;
+END $$;
+
+-- record_writer writes this transaction into the row of its connection.
+CREATE OR REPLACE FUNCTION forgeyard.record_writer(name text, n integer) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	own integer := forgeyard.claim_writer();
+	place tid := nullif(current_setting('forgeyard.writer_row', true), '');
+BEGIN
+	-- While another transaction stays open, Postgres keeps each version of the row. A search by its key would read them all.
+	UPDATE forgeyard.fence_writer w SET transaction = pg_current_xact_id(), began = transaction_timestamp()
+	WHERE w.ctid = place AND w.scope = name AND w.slot = n AND w.writer = own
+		AND (w.transaction, w.began) <> (pg_current_xact_id(), transaction_timestamp())
+	RETURNING w.ctid INTO place;
+	IF NOT FOUND THEN
+		INSERT INTO forgeyard.fence_writer AS w VALUES (name, n, own, pg_current_xact_id(), transaction_timestamp())
+		ON CONFLICT (scope, slot, writer) WHERE writer IS NOT NULL
+		DO UPDATE SET transaction = excluded.transaction, began = excluded.began
+		WHERE (w.transaction, w.began) <> (excluded.transaction, excluded.began)
+		RETURNING w.ctid INTO place;
+	END IF;
 	IF FOUND THEN
-		PERFORM FROM forgeyard.fence_mark m WHERE m.scope = mark.scope AND m.slot = mark.slot FOR NO KEY UPDATE;
+		PERFORM set_config('forgeyard.writer_row', place::text, false);
 	END IF;
 END $$;
 
@@ -157,55 +280,139 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	seen forgeyard.fence_mark;
 	is_current boolean;
+	is_contested boolean;
 BEGIN
 	LOOP -- again if the mark changes between the read and the lock
 		SELECT * INTO seen FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n;
 		IF NOT FOUND OR seen.epoch < token THEN
-			EXIT WHEN forgeyard.raise_mark(name, n, seen.epoch, token, lease);
-			CONTINUE;
+			CONTINUE WHEN NOT forgeyard.raise_mark(name, n, seen.epoch, token, lease);
+			RETURN;
 		END IF;
 		is_current := seen.epoch = token AND seen.lease = lease;
-		IF NOT is_current OR NOT pg_try_advisory_xact_lock_shared(forgeyard.token_lock(name, n, token)) THEN
+		IF is_current AND seen.transaction = pg_current_xact_id() AND seen.began = transaction_timestamp() THEN
+			RETURN; -- this transaction has raised the mark
+		END IF;
+		IF NOT is_current OR NOT pg_try_advisory_xact_lock_shared(forgeyard.token_key(name, n, token)) THEN
 			PERFORM forgeyard.refuse_token(seen, token, lease);
 		END IF;
-		IF seen.transaction <> '0' THEN
-			PERFORM forgeyard.queue_behind_old_fence(seen);
-		END IF;
-		PERFORM FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n AND m.epoch = token AND m.lease = lock_mark.lease FOR SHARE;
+		-- A raise that was rolled back leaves its id in xmax. Other marks need no search of the retired tokens.
+		SELECT m.xmax NOT IN ('0', m.xmin) INTO is_contested FROM forgeyard.fence_mark m
+		WHERE m.scope = name AND m.slot = n AND m.epoch = token AND m.lease = lock_mark.lease;
 		EXIT WHEN FOUND;
 	END LOOP;
+	IF is_contested AND forgeyard.is_retired(forgeyard.token_key(name, n, token)) THEN
+		PERFORM forgeyard.refuse_token(seen, token, lease);
+	END IF;
+	IF forgeyard.keeps_snapshot() THEN
+		-- This fails if the mark has changed since the snapshot. FOR SHARE would too, but it needs a multixact.
+		INSERT INTO forgeyard.fence_mark VALUES (seen.*) ON CONFLICT DO NOTHING;
+	END IF;
+	PERFORM forgeyard.record_writer(name, n);
+END $$;
+
+-- Data 0.9: a call of its fence can outlast the installation. It calls this before it admits the token of a mark, and so
+-- records its transaction. Its function queue_behind_old_fence stays for the same calls.
+CREATE OR REPLACE FUNCTION forgeyard.token_lock(name text, slot integer, token bigint) RETURNS bigint
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	PERFORM forgeyard.lock_mark(name, m.slot, token, m.lease) FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = token_lock.slot;
+	RETURN forgeyard.token_key(name, slot, token);
 END $$;
 
 -- has_fenced says whether this transaction has shown the token of a mark.
 CREATE OR REPLACE FUNCTION forgeyard.has_fenced(name text, n integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	PERFORM FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n AND (
-		forgeyard.is_noted(forgeyard.token_note(name, n, m.epoch, m.lease))
-		-- Data 0.8: its fence leaves no note, and its transaction can be open during the installation.
-		OR (m.transaction = pg_current_xact_id() AND m.began = transaction_timestamp())
-	) FOR SHARE;
+	PERFORM FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n AND CASE
+		WHEN forgeyard.is_noted(forgeyard.token_note(name, n, m.epoch, m.lease))
+		-- An admitted transaction has this lock already. One that has forged its note must not escape the order.
+		THEN pg_try_advisory_xact_lock_shared(forgeyard.token_key(name, n, m.epoch))
+		-- Data 0.8: its fence leaves no note, and a call of it can outlast the installation.
+		ELSE m.transaction = pg_current_xact_id() AND m.began = transaction_timestamp()
+	END;
 	RETURN FOUND;
 END $$;
 
--- If a superuser upgrades the guard, the owner of the older functions must be able to call and replace the new ones.
+-- check_snapshot fails unless a snapshot has the last transactions of the holder before. One of them has raised the mark,
+-- and so stands for all earlier holders.
+CREATE OR REPLACE FUNCTION forgeyard.check_snapshot(name text, n integer, snapshot pg_snapshot) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	mark forgeyard.fence_mark;
+BEGIN
+	SELECT * INTO mark FROM forgeyard.fence_mark m WHERE m.scope = name AND m.slot = n;
+	PERFORM FROM unnest(mark.former_transactions) former
+	WHERE NOT pg_visible_in_snapshot(former, snapshot)
+		AND former <> pg_current_xact_id()
+		AND pg_visible_in_snapshot(former, pg_current_snapshot()); -- the numbers of a restored dump can lie in the future
+	IF FOUND THEN
+		PERFORM forgeyard.refuse_snapshot(name, n, mark.former_epoch);
+	END IF;
+END $$;
+
+-- This runs in a new database, and over an older guard, whose check_fence is not STABLE.
+-- Data 0.9: its transactions leave no record, so the installation waits for their end.
+DO $$
+DECLARE
+	own_timeout text := current_setting('lock_timeout');
+BEGIN
+	IF (SELECT provolatile FROM pg_catalog.pg_proc WHERE oid = to_regprocedure('forgeyard.check_fence()')) = 's' THEN
+		RETURN;
+	END IF;
+	-- New transactions of all scopes wait behind this lock, so each attempt is short.
+	WHILE own_timeout = '0' LOOP
+		BEGIN
+			SET LOCAL lock_timeout = '3s';
+			LOCK TABLE forgeyard.fence_mark;
+			SET LOCAL lock_timeout = 0;
+			EXIT;
+		EXCEPTION WHEN lock_not_available THEN
+			RAISE NOTICE 'the installation waits for the open transactions that use forgeyard.fence_mark: pg_locks lists them';
+			PERFORM pg_sleep(3);
+		END;
+	END LOOP;
+	LOCK TABLE forgeyard.fence_mark;
+	IF to_regprocedure('forgeyard.is_installed_since(timestamptz)') IS NULL THEN
+		-- The token that the mark has replaced, and the last transaction of each of its connections.
+		ALTER TABLE forgeyard.fence_mark ADD former_epoch bigint, ADD former_transactions xid8[];
+		CREATE TRIGGER hand_over BEFORE UPDATE ON forgeyard.fence_mark FOR EACH ROW WHEN (OLD.epoch <> NEW.epoch)
+			EXECUTE FUNCTION forgeyard.hand_over();
+		-- A bulk load can call fence under session_replication_role = replica.
+		ALTER TABLE forgeyard.fence_mark ENABLE ALWAYS TRIGGER hand_over;
+	END IF;
+	-- The time is in a function, because an older snapshot would not see a row. This transaction is exempt, or a script
+	-- that installs and then fences would fail in each retry.
+	EXECUTE format('CREATE OR REPLACE FUNCTION forgeyard.is_installed_since(moment timestamptz) RETURNS boolean LANGUAGE sql
+		AS $body$ SELECT to_timestamp(%s) BETWEEN moment AND clock_timestamp() AND pg_current_xact_id() <> %L $body$',
+		extract(epoch FROM clock_timestamp()), pg_current_xact_id());
+END $$;
+
+-- If a superuser upgrades the guard, the owner of the older functions must be able to use and replace the new objects.
 DO $$
 DECLARE
 	owner regrole := (SELECT proowner FROM pg_catalog.pg_proc WHERE oid = 'forgeyard.canonical(text)'::regprocedure);
-	added regprocedure;
+	added text;
 BEGIN
-	FOR added IN SELECT oid FROM pg_catalog.pg_proc WHERE pronamespace = 'forgeyard'::regnamespace AND proowner <> owner
-		AND proname IN ('token_lock', 'token_note', 'is_noted', 'refuse_token', 'raise_mark', 'queue_behind_old_fence', 'lock_mark', 'has_fenced')
+	FOR added IN
+		SELECT 'FUNCTION ' || oid::regprocedure FROM pg_catalog.pg_proc
+		WHERE pronamespace = 'forgeyard'::regnamespace AND proowner <> owner AND proname IN (
+			'token_key', 'keeps_snapshot', 'token_note', 'is_noted', 'refuse_token', 'is_retired', 'refuse_snapshot', 'hand_over',
+			'raise_mark', 'claim_writer', 'record_writer', 'lock_mark', 'token_lock', 'has_fenced', 'check_snapshot', 'is_installed_since')
+		UNION ALL
+		SELECT 'TABLE ' || oid::regclass FROM pg_catalog.pg_class
+		WHERE relnamespace = 'forgeyard'::regnamespace AND relowner <> owner AND relname ~ '^(fence_writer|retired_([0-9]+|position))$'
 	LOOP
-		EXECUTE pg_catalog.format('ALTER FUNCTION %s OWNER TO %s', added, owner);
+		EXECUTE pg_catalog.format('ALTER %s OWNER TO %s', added, owner);
 	END LOOP;
 END $$;
 
 -- check_fence is the trigger of a fenced table: before each statement that names it, and
 -- before the first row that comes by way of another table, of which it is a part. What it
 -- lets in is noted until the end of the transaction or savepoint, so that rows are cheap.
+--
+-- It is STABLE, so its own queries have the snapshot of the statement. The functions that it calls take new ones.
 CREATE OR REPLACE FUNCTION forgeyard.check_fence() RETURNS trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
 	name text := TG_ARGV[0];
 	n integer := TG_ARGV[1];
@@ -221,6 +428,12 @@ BEGIN
 		END IF;
 		PERFORM forgeyard.fence(name, own[2]::bigint, own[3], ARRAY[n]);
 	END IF;
+	-- A statement that sees its own token in the mark has begun after the handover.
+	PERFORM FROM forgeyard.fence_mark m
+	WHERE m.scope = name AND m.slot = n AND forgeyard.is_noted(forgeyard.token_note(name, n, m.epoch, m.lease));
+	IF NOT FOUND THEN
+		PERFORM forgeyard.check_snapshot(name, n, pg_current_snapshot());
+	END IF;
 	IF TG_LEVEL = 'ROW' THEN
 		PERFORM set_config('forgeyard.admitted', concat(current_setting('forgeyard.admitted', true), TG_ARGV[2]), true);
 	END IF;
@@ -229,9 +442,10 @@ END $$;
 
 -- fence refuses this transaction if its token is stale. Until it ends, no other holder
 -- is admitted under the scope: an older write cannot land after a newer one.
--- It is installed after check_fence, because that of 0.8 would not read its note.
+--
+-- A sequential scan would make a fence of many slots quadratic. Under SERIALIZABLE, it would also fail other scopes.
 CREATE OR REPLACE FUNCTION forgeyard.fence(scope text, token bigint, lease text, slots integer[] DEFAULT '{0}') RETURNS void
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
 	name text := forgeyard.canonical(scope);
 	n integer;

@@ -18,17 +18,25 @@ const (
 	insertOrder = `INSERT INTO orders VALUES (1)`
 	// neverWait makes a transaction fail if it has to wait for a lock.
 	neverWait = `SET LOCAL lock_timeout = 1`
+
+	readCommitted  = "READ COMMITTED"
+	repeatableRead = "REPEATABLE READ"
+	serializable   = "SERIALIZABLE"
 )
 
-var isolationLevels = []string{"READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"}
+var isolationLevels = []string{readCommitted, repeatableRead, serializable}
 
 func isolate(level string) string { return "SET TRANSACTION ISOLATION LEVEL " + level }
 
 // withFencedOrders returns a database with a fenced table, whose mark has the token 7 of the lease A.
 func withFencedOrders(t *testing.T) *sql.DB {
 	db, _ := installed(t)
-	require.NoError(t, run(t, db, `CREATE TABLE orders (id int)`, `SELECT forgeyard.fence_table('orders', '`+orders+`')`, fence("7", "A")))
+	fenceOrders(t, db)
 	return db
+}
+
+func fenceOrders(t *testing.T, db *sql.DB) {
+	require.NoError(t, run(t, db, `CREATE TABLE orders (id int)`, `SELECT forgeyard.fence_table('orders', '`+orders+`')`, fence("7", "A")))
 }
 
 // begin leaves its transaction open.
@@ -65,7 +73,7 @@ func TestFence_AdmitsOneHolderSideBySide(t *testing.T) {
 		t.Run(level, func(t *testing.T) {
 			db := withFencedOrders(t)
 			byCall := begin(t, db, isolate(level), neverWait, fence("7", "A"), insertOrder)
-			bySetting := begin(t, db, isolate(level), neverWait, `SET LOCAL forgeyard.fence = '`+orders+`,7,A'`, insertOrder)
+			bySetting := begin(t, db, isolate(level), neverWait, setToken("7", "A"), insertOrder)
 			require.NoError(t, run(t, db, isolate(level), neverWait, fence("7", "A"), insertOrder))
 
 			require.NoError(t, byCall.Commit())
@@ -102,7 +110,7 @@ func TestFence_RaisesTheMarkIfTheFirstWriterRollsBack(t *testing.T) {
 func TestFence_TellsAWriterWithAnOldSnapshotWhatToDo(t *testing.T) {
 	t.Parallel()
 	db := withFencedOrders(t)
-	late := begin(t, db, isolate("REPEATABLE READ"), `SELECT 1`)
+	late := begin(t, db, isolate(repeatableRead), `SELECT 1`)
 	require.NoError(t, run(t, db, fence("9", "B")))
 
 	_, err := late.Exec(fence("9", "B"))
@@ -115,7 +123,7 @@ func TestFence_TellsAWriterWithAnOldSnapshotWhatToDo(t *testing.T) {
 func TestFence_RefusesAnOlderHolderWithAnOldSnapshot(t *testing.T) {
 	t.Parallel()
 	db := withFencedOrders(t)
-	older := begin(t, db, isolate("REPEATABLE READ"), `SELECT 1`)
+	older := begin(t, db, isolate(repeatableRead), `SELECT 1`)
 	require.NoError(t, run(t, db, fence("9", "B")))
 
 	_, err := older.Exec(fence("7", "A"))
@@ -142,8 +150,8 @@ func TestFence_RefusesTheOlderHolderWhileANewerOneWaits(t *testing.T) {
 	require.ErrorIs(t, run(t, db, neverWait, fence("9", "C")), guard.ErrConflict)
 }
 
-// The fence of an earlier release knows no advisory lock.
-func TestFence_KeepsTheMarkWithItsRowLockAlone(t *testing.T) {
+// The fence of 0.8 knows no advisory lock.
+func TestFence_KeepsTheMarkFromAPlainUpdate(t *testing.T) {
 	t.Parallel()
 	db := withFencedOrders(t)
 	begin(t, db, fence("7", "A"))
@@ -162,6 +170,10 @@ func TestCheckFence_TakesNoSettingForAToken(t *testing.T) {
 	const forgeNote = `SELECT set_config('forgeyard.noted', forgeyard.token_note('` + orders + `', 0, %d, '%s'), true)`
 	require.ErrorIs(t, run(t, db, fmt.Sprintf(forgeNote, 6, "A"), insertOrder), guard.ErrNoToken, "the note of a stale token")
 	require.ErrorIs(t, run(t, db, fmt.Sprintf(forgeNote, 7, "B"), insertOrder), guard.ErrNoToken, "the note of another lease")
+
+	db.SetMaxOpenConns(2)
+	begin(t, db, fmt.Sprintf(forgeNote, 7, "A"), insertOrder)
+	require.ErrorContains(t, run(t, db, neverWait, fence("9", "B")), "lock timeout", "a note of the right token skips no lock")
 }
 
 func TestCheckFence_NeedsTheSlotOfItsTable(t *testing.T) {
@@ -172,28 +184,11 @@ func TestCheckFence_NeedsTheSlotOfItsTable(t *testing.T) {
 	require.ErrorIs(t, run(t, db, otherSlot, insertOrder), guard.ErrNoToken)
 }
 
-// The fence of 0.8 writes its transaction into the mark, and waits for the row like this update.
-func TestFence_DoesNotPassAWaiterOfTheLastRelease(t *testing.T) {
-	t.Parallel()
-	db := withFencedOrders(t)
-	const oldFence = `UPDATE forgeyard.fence_mark SET transaction = pg_current_xact_id(), began = now()`
-	require.NoError(t, run(t, db, oldFence))
-	first := begin(t, db, fence("7", "A"))
-	require.NoError(t, run(t, db, neverWait, fence("7", "A")), "nobody waits yet")
-	admitted := startWaiting(t, db, begin(t, db), oldFence, 1)
-
-	require.ErrorContains(t, run(t, db, neverWait, fence("7", "A")), "lock timeout")
-	_, err := first.Exec(neverWait + ";" + fence("7", "A"))
-	require.NoError(t, err, "an admitted transaction goes on")
-	require.NoError(t, first.Commit())
-	require.NoError(t, <-admitted)
-}
-
 func TestFence_TakesAllUnitsOfTheLargestScope(t *testing.T) {
 	t.Parallel()
 	db, _ := installed(t)
 	const fenceAll = `SELECT forgeyard.fence('acme/runner-fleet:x', %d, 'A', ARRAY(SELECT generate_series(0, %d)))`
-	for _, token := range []int{7, 9, 9} {
-		require.NoError(t, run(t, db, fmt.Sprintf(fenceAll, token, policy.MaxCapacity-1)))
+	for _, token := range []int{7, 7, 9} {
+		require.NoError(t, run(t, db, isolate(repeatableRead), fmt.Sprintf(fenceAll, token, policy.MaxCapacity-1)))
 	}
 }

@@ -24,7 +24,8 @@ type Execer interface {
 }
 
 // Install makes the schema forgeyard, or brings it up to date. It may run at
-// every start and in several processes at once.
+// every start and in several processes at once. An upgrade waits for the open
+// fenced transactions.
 func Install(ctx context.Context, db Execer) error {
 	if _, err := db.ExecContext(ctx, script); err != nil {
 		return fmt.Errorf("install fencing: %w", err)
@@ -42,7 +43,8 @@ const (
 
 // Fence compares the mark under the slots of one lease, as guard.FromHeader
 // returns them, and raises it as part of tx. Until tx ends no other holder is
-// admitted under them. It fails like Refusal; tx must be rolled back then.
+// admitted under them. Call it before the first read. It fails like Refusal; tx must
+// be rolled back then. Above READ COMMITTED it can fail with SQLSTATE 40001: retry tx.
 func Fence(ctx context.Context, tx *sql.Tx, keys []guard.Key, m guard.Mark) error {
 	if len(keys) == 0 {
 		return guard.ErrNoToken

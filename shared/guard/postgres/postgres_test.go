@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"maps"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -42,6 +43,18 @@ func installed(t testing.TB) (*sql.DB, string) {
 	db := open(t, url)
 	require.NoError(t, postgres.Install(t.Context(), db))
 	return db, url
+}
+
+// startServer is for a test that needs settings, or a whole cluster for itself.
+func startServer(t *testing.T, settings map[string]string) *pgtest.Server {
+	t.Helper()
+	exectest.SkipIfShort(t)
+	all := map[string]string{"fsync": "off"}
+	maps.Copy(all, settings)
+	server, err := pgtest.New(t.Context(), pgtest.Options{Settings: all})
+	require.NoError(t, err)
+	t.Cleanup(server.Stop)
+	return server
 }
 
 // inTx commits when do succeeds.
@@ -206,10 +219,7 @@ func TestInstallMayRunAgainAndInManyProcessesAtOnce(t *testing.T) {
 // database made of the same dump has lower tokens: the hint names what admits them.
 func TestARestoredDumpKeepsItsMarksUntilItsOwnerDeletesThem(t *testing.T) {
 	t.Parallel()
-	exectest.SkipIfShort(t)
-	production, err := pgtest.New(t.Context(), pgtest.Options{Settings: map[string]string{"fsync": "off"}})
-	require.NoError(t, err)
-	t.Cleanup(production.Stop)
+	production := startServer(t, nil)
 	db := open(t, production.URL("postgres"))
 	require.NoError(t, postgres.Install(t.Context(), db))
 	const billing = `SELECT forgeyard.fence('acme/migration:billing', 7, 'A')`
@@ -247,10 +257,15 @@ func TestAnyRoleCanFenceAndNoneCanLowerAMark(t *testing.T) {
 	t.Parallel()
 	db, _ := installed(t)
 	require.NoError(t, run(t, db, `DO $$ BEGIN CREATE ROLE fence_service; EXCEPTION WHEN duplicate_object THEN END $$`))
-	require.NoError(t, run(t, db, `SET LOCAL ROLE fence_service`, fence("9", "B")))
+	for _, token := range []string{"8", "9", "9"} {
+		require.NoError(t, run(t, db, isolate(repeatableRead), `SET LOCAL ROLE fence_service`, fence(token, "B")))
+	}
 	const callHelper = `SELECT forgeyard.raise_mark('` + orders + `', 0, 9, 1, 'A')`
-	for _, s := range []string{`DELETE FROM forgeyard.fence_mark`, `UPDATE forgeyard.fence_mark SET epoch = 1`, callHelper} {
-		require.ErrorContains(t, run(t, db, `SET LOCAL ROLE fence_service`, s), "permission denied")
+	const retireToken = `SELECT forgeyard.refuse_snapshot('` + orders + `', 0, 9)`
+	for _, s := range []string{
+		`DELETE FROM forgeyard.fence_mark`, `UPDATE forgeyard.fence_mark SET epoch = 1`, `DELETE FROM forgeyard.fence_writer`, callHelper, retireToken,
+	} {
+		require.ErrorContains(t, run(t, db, `SET LOCAL ROLE fence_service`, s), "permission denied", s)
 	}
 }
 
