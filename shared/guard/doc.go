@@ -31,5 +31,6 @@
 //   - That the token is genuine. A client that reaches the service without the sidecar can send
 //     any token. Prevent such access, or accept signed tokens only (package signed).
 //   - Order in the scope of a further token that a Check rejects. That token is ignored.
+//   - That a read before a holder's first write has each write of the holder before.
 //   - Protection of a write that continues in the background after its handler has returned.
 package guard

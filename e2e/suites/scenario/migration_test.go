@@ -72,7 +72,10 @@ func TestFC60_APausedMigrationIsRefusedByItsDatabase(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	migrates := func(node string, session cluster.Session) *freezableRun {
-		const script = `export PGOPTIONS="-c forgeyard.fence=$FORGEYARD_SCOPE,$FORGEYARD_EPOCH,$FORGEYARD_LEASE"; echo epoch $FORGEYARD_EPOCH; exec "$MIGRATOR"`
+		const script = `export PGOPTIONS="-c forgeyard.fence=$FORGEYARD_SCOPE,$FORGEYARD_EPOCH,$FORGEYARD_LEASE"
+			psql -c "SELECT forgeyard.fence('$FORGEYARD_SCOPE')" "$` + asMigrator + `" || exit
+			echo epoch $FORGEYARD_EPOCH
+			exec "$MIGRATOR"`
 		return b.startFreezableRun(b.StartSidecar(cluster.SidecarConfig{Node: node, Session: session}), "acme/migration:orders", script,
 			"FORGEYARD_LOCK_ONLY=true", "MIGRATOR="+self, asMigrator+"="+url)
 	}
