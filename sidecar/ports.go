@@ -48,7 +48,7 @@ func (s *Sidecar) watchPorts(ctx context.Context) {
 func (s *Sidecar) searchProcesses(search node.Search) []node.Survivor {
 	found := localapi.SearchProcesses(search)
 	if search.Step != nil {
-		found = append(found, s.steps.Search(*search.Step)...)
+		found = append(found, s.steps.Search(search.Hold, *search.Step)...)
 	}
 	if search.Ports == nil {
 		return found

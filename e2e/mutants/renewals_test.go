@@ -33,20 +33,29 @@ func stepStopGuards() []mutant {
 	const (
 		stops   = "sidecar/node/stepstops.go"
 		choose  = "sidecar/internal/process/stepstop/choose.go"
-		stopper = "sidecar/internal/process/stepstop/stopper.go"
+		signal  = "sidecar/internal/process/stepstop/signal.go"
+		read    = "sidecar/internal/process/stepstop/read.go"
+		helpers = "sidecar/internal/process/stepstop/helpers.go"
 		table   = "./sidecar/internal/process/stepstop -run=TestChoose"
 		command = "./sidecar/cmd/forgeyard -run=TestStepStop_"
 
+		helperTests = "./sidecar/cmd/forgeyard -run=TestStepHelper_"
 		stopperTest = "./sidecar/internal/process/stepstop -run=TestSearch_"
 	)
 	return []mutant{
 		{"a loss stops the step", stops, "if h.term.State == ownership.Lost {", "if h.term.State == ownership.Lost && false {", storyBreaks("step-of-a-lost-lease-is-stopped", "I5")},
 		{"a job that has gone gets no signal", stops, "h.isTimeOver && ", "", command + "SignalsNothing"},
 		{"a later step is a cleanup", stops, "p.stop.phase = StopBegun", "", command + "SparesAStepThatStartsLater"},
-		{"a step gets one TERM", stopper, "selectNew(chooseProcesses(r), stopping, search.UID)", "selectNew(chooseProcesses(r), nil, search.UID)", stopperTest},
+		{"a step gets one TERM", signal, "selectNew(chooseProcesses(r), stopping, search.UID)", "selectNew(chooseProcesses(r), nil, search.UID)", stopperTest},
 		{"a daemon is no part of a step", choose, "isDaemon := p.session != session", "isDaemon := false", table},
 		{"an inner run ends its own command", choose, "isDaemon || p.isForgeyard", "isDaemon", table},
 		{"a runner is no script", choose, "r.isWatched || r.isInit", "r.isInit", table},
+		{"a foreign shell is no script", read, "isForeign: s.Steps.IsRootForeign", "isForeign: false", command + "SparesAnotherJob"},
+		{"an ancestor can be of another job", read, "return !top.carriesOtherJob || ", "return true || !top.carriesOtherJob || ", command + "SparesAnotherJob"},
+		{"a subshell can be of another job", choose, " && !child.runsOtherJob()", "", table},
+		{"another container is spared", read, " && isInNamespace(p, namespace) {", " {", command + "SparesAnotherContainer"},
+		{"two helpers send one TERM", helpers, "slices.Concat(o.Signalled, h.listFound(job))", "slices.Concat(o.Signalled)", helperTests + "SendsOneTerm"},
+		{"a restart loses no stop by a helper", helpers, " || slices.Contains(search.Known, unseenStep)", "", helperTests + "StopsTheStepAfter"},
 	}
 }
 

@@ -119,6 +119,7 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 
 		NeedsRenewals:  needsRenewals,
 		HasRunningStep: needsRenewals && r.hasRunningStep(),
+		MayStopStep:    h.stage.isHeld() || n.survivors.isStoppingStep(h),
 
 		Attempts: r.listAttemptLeases(),
 	}, true

@@ -12,10 +12,10 @@ import (
 
 // StepSearch asks to stop the running step of a job, and for what is left of it.
 type StepSearch struct {
-	Job  ownership.Job
-	UID  uint32  // of the hold
-	Root Binding // the process below which the steps run
-	// IsRootWatched says that the hold ends with Root, which therefore outlasts the steps.
+	Job   ownership.Job
+	UID   uint32 // of the hold
+	Steps JobSteps
+	// IsRootWatched says that the hold ends with the root of the steps, which therefore outlasts them.
 	IsRootWatched bool
 	// Begins says to choose the processes, and to send them TERM. Later searches only follow them, because a step that
 	// starts later is a cleanup.
@@ -59,9 +59,11 @@ func (n *survivors) onSuperseded(h *hold) {
 	}
 }
 
-// stopStep begins to stop the running step of the job of h, if the root of its steps is known.
+// stopStep begins to stop the running step of the job of h, if the sidecar or a helper knows the root of its steps.
 func (n *survivors) stopStep(h *hold) {
-	if !n.cfg.SearchesProcesses || h.request.Binding.Steps.RootPID == 0 {
+	steps := h.request.Binding.Steps
+	isRootKnown := steps.RootPID != 0 || steps.Helper != ""
+	if !n.cfg.SearchesProcesses || !isRootKnown {
 		return
 	}
 	if n.byHold[h] == nil {
@@ -85,6 +87,11 @@ func (n *survivors) restoreStop(h *hold, phase StopPhase) {
 	n.timers.set(h, searchWork, n.now.Boot)
 }
 
+func (n *survivors) isStoppingStep(h *hold) bool {
+	p := n.byHold[h]
+	return p != nil && p.stop.phase != ""
+}
+
 // newStepSearch returns nil unless the step of h is being stopped.
 func (n *survivors) newStepSearch(h *hold) *StepSearch {
 	p := n.byHold[h]
@@ -95,8 +102,8 @@ func (n *survivors) newStepSearch(h *hold) *StepSearch {
 	s := &StepSearch{
 		Job:           h.request.Job,
 		UID:           h.request.UID,
-		Root:          b.Steps.root(),
-		IsRootWatched: b.Steps.root() == b.watchedProcess(),
+		Steps:         b.Steps,
+		IsRootWatched: b.IsStepsRootWatched(),
 		Begins:        p.stop.phase == StopDue,
 		Known:         selectStepProcesses(p.found),
 	}
@@ -125,6 +132,11 @@ func selectStepProcesses(all []Survivor) []Survivor {
 }
 
 func (s JobSteps) root() Binding { return Binding{PID: s.RootPID, StartTime: s.RootStart} }
+
+// IsStepsRootWatched reports whether a detached hold ends with the root of its steps.
+func (b Binding) IsStepsRootWatched() bool {
+	return b.Steps.RootPID != 0 && b.Steps.root() == b.watchedProcess()
+}
 
 func (b Binding) watchedProcess() Binding {
 	return Binding{PID: b.WatchedPID, StartTime: b.WatchedStart}

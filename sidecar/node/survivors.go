@@ -39,6 +39,9 @@ type Survivor struct {
 	Port string `json:"-"`
 	// IsOfStep says that a StepSearch has found it. Only that search follows it. Data 0.8: it is always false.
 	IsOfStep bool `json:"of_step,omitempty"`
+	// IsOfHelper says that the helper of its job has found it, so the pid may be of another namespace. Data 0.9: it is
+	// always false.
+	IsOfHelper bool `json:"of_helper,omitempty"`
 }
 
 // Search asks for the processes of some trees, for the processes in Known, and for their descendants.

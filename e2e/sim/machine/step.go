@@ -57,7 +57,7 @@ func (p *process) searchStep(key ownership.Key, search node.StepSearch) []node.S
 	if search.Begins {
 		p.checkEarlyEnd(key)
 	}
-	at := slices.IndexFunc(p.steps, func(s *step) bool { return s.job.pid == search.Root.PID })
+	at := slices.IndexFunc(p.steps, func(s *step) bool { return s.job.pid == search.Steps.RootPID })
 	if at < 0 {
 		return nil
 	}

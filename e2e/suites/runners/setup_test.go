@@ -55,8 +55,12 @@ func newSite(t *testing.T) *site {
 // newSiteWithFreeCancels has a policy under which only an unknown outcome blocks an environment.
 func newSiteWithFreeCancels(t *testing.T) *site {
 	t.Helper()
+	return newSiteOn(t, fixture.Start(t, freeCancelsPolicy()))
+}
+
+func freeCancelsPolicy() cluster.Serving {
 	policy := map[string]any{"rules": []any{map[string]string{"match": "acme/environment:*", "reopen_covers": "connections"}}}
-	return newSiteOn(t, fixture.Start(t, cluster.Serving{More: map[string]any{"policy": policy}}))
+	return cluster.Serving{More: map[string]any{"policy": policy}}
 }
 
 // newLab has the devices rack-1 and rack-2. Their model has a space.

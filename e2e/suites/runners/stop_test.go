@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
@@ -27,31 +28,71 @@ var wrappers = map[string]wrapper{
 	},
 }
 
+// place is where a job runs, beside a sidecar of the user jobUser.
+type place struct {
+	wrapper     wrapper
+	workerFlags []string
+}
+
+var componentInDocker = wrapper{
+	start: func(j *job, with inputs, script string) *job {
+		return j.startComponent(docker, with, keys{"script": script})
+	},
+	awaitEnd: wrappers["component"].awaitEnd,
+}
+
 // The policy has no timed block, so only the stop of the step keeps the next job waiting.
 func TestForceRelease_StopsTheRunningStepBeforeTheNextJob(t *testing.T) {
 	t.Parallel()
-	const stopsSlowly = "trap 'echo TERM >>signals; sleep 3; touch stopped; exit 143' TERM; " + work
 	for name, w := range wrappers {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSiteWithFreeCancels(t)
-			holder := w.start(s.newJob(t), inputs{"scope": prod}, stopsSlowly).awaitLog(holding)
-			bystander := w.start(s.newJob(t), inputs{"scope": staging}, stopsSlowly).awaitLog(holding)
-			next := s.newJob(t)
-			next.env = append(next.env, "FORGEYARD_SOCKET="+s.other.Socket)
-			next.start(s.Forgeyard(), "run", "--lock-only", "--scope", prod, "--wait", "2m", "--", "test", "-e", holder.path("repo/stopped"))
-			next.awaitLog(waiting)
-
-			s.MustRun("force-release", prod, "--epoch", s.readEpoch(t, prod), "--reason", "test")
-
-			require.True(t, next.awaitExit(), "the next job has not followed the end of the step")
-			w.awaitEnd(holder)
-			require.Equal(t, "TERM\n", poll.ReadText(holder.path("repo/signals")))
-			s.requireHeld(t, staging)
-			bystander.finishWork(0)
-			w.awaitEnd(bystander)
-			require.NoFileExists(t, bystander.path("repo/signals"))
-			require.Equal(t, success, s.awaitEnding(t, staging))
+			requireStepIsStopped(t, newSiteWithFreeCancels(t), place{wrapper: w})
 		})
 	}
+}
+
+// The sidecar may neither inspect nor signal these jobs.
+func TestForceRelease_StopsTheStepOfRoot(t *testing.T) {
+	t.Parallel()
+	for name, at := range map[string]place{
+		"action":                   {wrapper: wrappers["action"]},
+		"action in a container":    {wrapper: wrappers["action"], workerFlags: []string{"--container"}},
+		"component":                {wrapper: wrappers["component"]},
+		"component in a container": {wrapper: componentInDocker},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newTeamWithPolicy(t, thisRelease, freeCancelsPolicy()).withRunner(t, cluster.SidecarConfig{})
+			requireStepIsStopped(t, m.site, at)
+		})
+	}
+}
+
+func requireStepIsStopped(t *testing.T, s *site, at place) {
+	const stopsSlowly = "trap 'echo TERM >>signals; sleep 3; touch stopped; exit 143' TERM; " + work
+	start := func(scope string) *job {
+		j := s.newJob(t)
+		j.workerFlags = at.workerFlags
+		return at.wrapper.start(j, inputs{"scope": scope}, stopsSlowly).awaitLog(holding)
+	}
+	holder := start(prod)
+	bystander := start(staging)
+	next := s.newJob(t)
+	next.env = append(next.env, "FORGEYARD_SOCKET="+s.other.Socket)
+	next.start(s.Forgeyard(), "run", "--lock-only", "--scope", prod, "--wait", "2m", "--", "test", "-e", holder.path("repo/stopped"))
+	next.awaitLog(waiting)
+
+	s.MustRun("force-release", prod, "--epoch", s.readEpoch(t, prod), "--reason", "test")
+
+	require.True(t, next.awaitExit(), "the next job has not followed the end of the step")
+	at.wrapper.awaitEnd(holder)
+	require.Equal(t, "TERM\n", poll.ReadText(holder.path("repo/signals")))
+	s.requireHeld(t, staging)
+	bystander.finishWork(0)
+	at.wrapper.awaitEnd(bystander)
+	require.NoFileExists(t, bystander.path("repo/signals"))
+	require.NotContains(t, bystander.readLog(), "warning: process")
+	require.NotContains(t, bystander.readLog(), "neither the script nor the runner")
+	require.Equal(t, success, s.awaitEnding(t, staging))
 }

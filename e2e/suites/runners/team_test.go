@@ -52,13 +52,18 @@ type team struct {
 // newTeam has no runner yet.
 func newTeam(t *testing.T, installed release) *team {
 	t.Helper()
+	return newTeamWithPolicy(t, installed, teamPolicy())
+}
+
+func newTeamWithPolicy(t *testing.T, installed release, policy cluster.Serving) *team {
+	t.Helper()
 	exectest.NeedRoot(t, "for su and for containers")
 	exectest.NeedNamespaces(t)
 	m := &team{site: &site{Stack: fixture.New(t)}}
 	m.Env = []string{"PATH=" + os.Getenv("PATH")}
 	m.createBin(t)
 	m.install(t, installed)
-	m.StartAuthority(teamPolicy())
+	m.StartAuthority(policy)
 	exectest.Open(t, filepath.Dir(m.Authority.CA), 0o755)
 	require.NoError(t, os.Chmod(m.Authority.CA, 0o644))
 	m.other = m.startNode(t, cluster.SidecarConfig{Node: "other"})

@@ -26,6 +26,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/stepstop"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/storedrelease"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
@@ -162,6 +163,7 @@ func (n *Node) newLocalAPI(p *parts, cfg Config) *localapi.Server {
 		Term:           p.gate.Term,
 		AwaitVerdict:   p.gate.AwaitVerdict,
 		ListJobHolds:   p.gate.ListJobHolds,
+		Steps:          stepstop.NewStopper(n.machine),
 
 		// A Node has no raw connections, confined jobs or ports, and it never stops.
 		Addresses:    func(ownership.Key) map[string]string { return nil },

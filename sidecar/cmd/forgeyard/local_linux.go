@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/release"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/renew"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/run"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/stephelper"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
@@ -33,6 +34,6 @@ func localCommands(a *cli.App) []*cobra.Command {
 		wrap.WithExitReporting(a, run.NewAcquireCommand(a)), wrap.WithExitReporting(a, release.NewCommand(a)), renew.NewCommand(a),
 		giveback.NewCommand(a), offline.NewCommand(a), run.NewViaServeCommand(a),
 		wrap.NewSuperviseCommand(a), wrap.NewSuperviseConfinedCommand(a), wrap.NewSuperviseJoinedCommand(a),
-		wrap.NewWatchCommand(a), renew.NewBackgroundCommand(a),
+		wrap.NewWatchCommand(a), renew.NewBackgroundCommand(a), stephelper.NewCommand(),
 	}
 }

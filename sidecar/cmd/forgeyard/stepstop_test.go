@@ -221,6 +221,64 @@ func TestStepStop_FollowsTheRootOfALaterRenew(t *testing.T) {
 	j.requireSpared("former")
 }
 
+func TestStepStop_SparesAnotherJobAfterAWrongJobPID(t *testing.T) {
+	t.Parallel()
+	const wrongAcquire = `eval "$("$FY" acquire --format shell --scope $S --for 1h --job-pid $WRONG)"; $WORK step`
+	for name, start := range map[string]func(*stoppedJob){
+		"an unrelated shell": func(j *stoppedJob) {
+			j.startWorkers(1, `exec $WORK other`)
+			j.startWorkers(1, fmt.Sprintf("WRONG=%d; %s", j.pids["other"], wrongAcquire))
+		},
+		"an ancestor with another id": func(j *stoppedJob) {
+			j.env = append(j.env, "FORGEYARD_JOB_ID=other", "INNER="+wrongAcquire)
+			j.startWorkers(2, `env -u FORGEYARD_JOB_ID WRONG=$$ sh -c "$INNER" & exec $WORK other`)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j := newStoppedJob(t, patientWithSteps())
+			start(j)
+
+			j.forceRelease()
+
+			require.NoError(t, os.WriteFile(filepath.Join(j.dir, "step.end"), nil, 0o600))
+			released(t, j.sidecar)
+			j.requireSpared("other")
+		})
+	}
+}
+
+func TestAcquire_WarnsOfAWrongJobPID(t *testing.T) {
+	t.Parallel()
+	j := newStoppedJob(t, patientWithSteps())
+	const acquire = `"$FY" acquire --format shell --for 1h `
+
+	_, said := j.step(0, acquire+`--scope $S --job-pid $$; true`)
+	require.NotContains(t, said, "warning")
+
+	j.startWorkers(1, `exec $WORK other`)
+	_, said = j.step(0, fmt.Sprint(acquire, `--scope $OTHER --job-pid `, j.pids["other"]))
+	require.Contains(t, said, "is neither the script nor the runner of this job")
+
+	_, said = j.step(0, acquire+`--scope acme/custom:third --job-pid 2000000000`)
+	require.Contains(t, said, "process 2000000000 does not run")
+}
+
+func TestStepStop_SparesASubshellOfAnotherJob(t *testing.T) {
+	t.Parallel()
+	j := newStoppedJob(t, patientWithSteps())
+	script := j.startWorkers(2, `
+		branch() { eval "$("$FY" acquire --format shell --scope $1 --lineage $2 --for 1h --job-pid $$)"; $WORK $2 exit; echo "$2 goes on"; }
+		branch $S step & branch $OTHER other & wait`)
+
+	j.forceRelease()
+
+	released(t, j.sidecar)
+	require.Equal(t, "TERM\n", j.readNotes("step"))
+	j.requireSpared("other")
+	require.Equal(t, "other goes on", script.hear(script.lines))
+}
+
 func TestStepStop_KeepsTheRunnerAsRootAfterARenew(t *testing.T) {
 	t.Parallel()
 	j := newStoppedJob(t, patientWithSteps())

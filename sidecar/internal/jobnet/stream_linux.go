@@ -38,12 +38,12 @@ type Stream struct {
 // OpenStream connects to the socket of a sidecar, and sends the request. The end of ctx closes the stream only
 // during this call.
 func OpenStream(ctx context.Context, socket string, r ConnectRequest) (*Stream, error) {
-	return openStream(ctx, socket, ConnectPath, ConnectProtocol, r)
+	return OpenUpgraded(ctx, socket, ConnectPath, ConnectProtocol, r)
 }
 
 // RequestReleaseFile returns the file in which the run of a hold can keep its release.
 func RequestReleaseFile(ctx context.Context, socket, holdKey string) (*os.File, error) {
-	s, err := openStream(ctx, socket, ReleaseFilePath, ReleaseFileProtocol, ReleaseFileRequest{HoldKey: holdKey})
+	s, err := OpenUpgraded(ctx, socket, ReleaseFilePath, ReleaseFileProtocol, ReleaseFileRequest{HoldKey: holdKey})
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func RequestReleaseFile(ctx context.Context, socket, holdKey string) (*os.File, 
 
 // ReportConfinement returns when the report is sent.
 func ReportConfinement(ctx context.Context, socket string, report ConfinementReport) error {
-	s, err := openStream(ctx, socket, ConfinementPath, ConfinementProtocol, report)
+	s, err := OpenUpgraded(ctx, socket, ConfinementPath, ConfinementProtocol, report)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func ReportConfinement(ctx context.Context, socket string, report ConfinementRep
 // waits about 10 ms for the kernel, which would delay the end of each run.
 func DiscardSocket(ctx context.Context, sidecar string, socket Socket) {
 	defer socket.Close()
-	s, err := openStream(ctx, sidecar, DiscardPath, DiscardProtocol, struct{}{})
+	s, err := OpenUpgraded(ctx, sidecar, DiscardPath, DiscardProtocol, struct{}{})
 	if err != nil {
 		return
 	}
@@ -73,7 +73,8 @@ func DiscardSocket(ctx context.Context, sidecar string, socket Socket) {
 	_ = s.SendSocket(socket) // it is closed either way
 }
 
-func openStream(ctx context.Context, socket, path, protocol string, r any) (*Stream, error) {
+// OpenUpgraded is OpenStream for the exchange with this path and protocol.
+func OpenUpgraded(ctx context.Context, socket, path, protocol string, r any) (*Stream, error) {
 	c, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if err != nil {
 		return nil, err

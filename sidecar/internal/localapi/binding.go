@@ -2,7 +2,6 @@ package localapi
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"unicode/utf8"
 
@@ -147,7 +146,7 @@ func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachRe
 	b.WatchedPID, b.WatchedStart = held.Binding.WatchedPID, held.Binding.WatchedStart
 	b.Steps = held.Binding.Steps
 	if r.GetJobPid() != 0 {
-		b.Steps = findJobSteps(ctx, r.GetJobPid())
+		b.Steps = findJobSteps(ctx, held.Job, r.GetJobPid())
 	}
 	if r.GetPid() != 0 {
 		process, err := findProcessToWatch(ctx, int(r.GetPid()))
@@ -164,34 +163,6 @@ func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachRe
 		return nil, toStatus(err)
 	}
 	return &pb.DetachResponse{}, nil
-}
-
-// findJobSteps leaves out a root that the sidecar cannot see. The hold still ends with its job.
-func findJobSteps(ctx context.Context, pid int32) node.JobSteps {
-	if peer, _ := peerFromContext(ctx); peer.IsRelay { // here the pid may be that of an unrelated process
-		return node.JobSteps{IsDeclared: true}
-	}
-	root, _ := findProcessToWatch(ctx, int(pid)) // zero after an error
-	return node.JobSteps{IsDeclared: true, RootPID: root.PID, RootStart: root.StartTime}
-}
-
-// moveJobSteps gives the steps of a hold another root. It changes no hold that has none declared, or has ended.
-// A root with which the hold ends stays, because it outlasts all steps.
-func (s *Server) moveJobSteps(ctx context.Context, held node.Held, pid int32) error {
-	current := held.Binding.Steps
-	isRootWatched := current.RootPID != 0 && current.RootPID == held.Binding.WatchedPID
-	steps := findJobSteps(ctx, pid)
-	if !current.IsDeclared || isRootWatched || current == steps {
-		return nil
-	}
-	err := s.changeBinding(ctx, held.Term.Key, held.UID, func(b node.Binding) (node.Binding, error) {
-		b.Steps = steps
-		return b, nil
-	})
-	if errors.Is(err, node.ErrNoHold) {
-		return nil
-	}
-	return err
 }
 
 func checkDetachable(b node.Binding) error {

@@ -31,10 +31,16 @@ const (
 
 var errForeignAddress = errors.New("the address is not one of this hold")
 
-// serveUpgrade hijacks the connection, because net/http would drop the descriptors. It closes it after serve.
-func (v *service) serveUpgrade(w http.ResponseWriter, r *http.Request, protocol string, callers *connections, serve func(context.Context, epipeIgnoringConn)) {
-	if r.Header.Get("Upgrade") != protocol {
-		w.Header().Set("Upgrade", protocol)
+// upgrade is an exchange that leaves HTTP.
+type upgrade struct {
+	protocol string
+	serve    func(context.Context, epipeIgnoringConn)
+}
+
+// serveUpgrade hijacks the connection, because net/http would drop the descriptors. It closes it after the exchange.
+func (v *service) serveUpgrade(w http.ResponseWriter, r *http.Request, to upgrade, callers *connections) {
+	if r.Header.Get("Upgrade") != to.protocol {
+		w.Header().Set("Upgrade", to.protocol)
 		http.Error(w, "this path is for the client libraries", http.StatusUpgradeRequired)
 		return
 	}
@@ -51,8 +57,8 @@ func (v *service) serveUpgrade(w http.ResponseWriter, r *http.Request, protocol 
 	}
 	// The errors of these two show at the read.
 	_ = conn.SetDeadline(v.s.cfg.Clock.Now().Add(offerTimeout + v.s.cfg.MaxPause))
-	_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+protocol+"\r\n\r\n")
-	serve(r.Context(), local)
+	_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+to.protocol+"\r\n\r\n")
+	to.serve(r.Context(), local)
 }
 
 func (v *service) serveConfinementReport(_ context.Context, conn epipeIgnoringConn) {

@@ -5,6 +5,7 @@ package renew
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -14,7 +15,9 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/stephelper"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 const retryPause = time.Second
@@ -120,9 +123,25 @@ func (h hold) renewOnce(ctx context.Context, onResponse func()) (hasEnded bool) 
 // moveSteps makes pid the root of the steps. The background process cannot do that: in a container, the sidecar
 // accepts only an ancestor of its caller.
 func (r *renewal) moveSteps(ctx context.Context, holds []hold, pid int) {
+	ctx, cancel := context.WithTimeout(ctx, wrap.OutcomeTimeout)
+	defer cancel()
+	socket := holds[0].socket
+	warn := func(err error) {
+		r.app.Say("if the lease ends early, this script may not be stopped: %s", wrap.DescribeUnreachable(socket, err))
+	}
+	keysByJob := map[ownership.Job][]string{}
 	for _, h := range holds {
 		if err := h.moveSteps(ctx, pid); err != nil {
-			r.app.Say("%s: if the lease ends early, this script may not be stopped: %s", h.GetScope(), wrap.DescribeUnreachable(h.socket, err))
+			warn(fmt.Errorf("%s: %w", h.GetScope(), err))
+			continue
+		}
+		job := ownership.Job(h.GetJob())
+		keysByJob[job] = append(keysByJob[job], h.GetHoldKey())
+	}
+	for job, keys := range keysByJob {
+		request := stephelper.Request{Socket: socket, HoldKeys: keys, Job: job, RootPID: int32(pid)}
+		if err := stephelper.StartIfNeeded(ctx, r.app, request); err != nil {
+			warn(err)
 		}
 	}
 }
@@ -133,8 +152,6 @@ func (h hold) moveSteps(ctx context.Context, pid int) error {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, wrap.OutcomeTimeout)
-	defer cancel()
 	events, err := c.API().Watch(ctx, &pb.WatchRequest{HoldKey: h.GetHoldKey(), Grace: true, JobPid: int32(pid)})
 	if err != nil {
 		return err

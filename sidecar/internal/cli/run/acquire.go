@@ -25,6 +25,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/cijob"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/show"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/stephelper"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -207,7 +208,7 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 	steps.grant, err = acquirer.acceptGrant(hold)
 	r.request = steps.request
 	if err == nil {
-		err = f.leaveToSteps(ctx, r, at.Client, steps)
+		err = f.leaveToSteps(ctx, r, at, steps)
 	}
 	if err != nil {
 		r.releaseWithoutCommand(ctx, steps.grant, cancels.Signals)
@@ -229,7 +230,7 @@ type stepHolds struct {
 //
 // The --pid of an earlier acquire stays in force. A repeat with a --pid of its own extends the lease only while
 // that process runs.
-func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.Client, s stepHolds) error {
+func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, at *sidecarConn, s stepHolds) error {
 	parts := s.parts
 	hasNoUnit := func(p client.Part) bool { return !ownership.Grant{Fence: p.Fence(), Shared: p.IsShared()}.HasUnit() }
 	if at := slices.IndexFunc(parts, hasNoUnit); at >= 0 {
@@ -246,7 +247,7 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 	ctx, cancelWait := context.WithTimeout(ctx, wrap.OutcomeTimeout+graceLeft)
 	defer cancelWait()
 	variables := f.out.variablesToExport(r.invocation, parts, s.before)
-	lasts, err := s.earlier.extendHolds(ctx, c, parts, limit)
+	lasts, err := s.earlier.extendHolds(ctx, at.Client, parts, limit)
 	switch {
 	case err != nil:
 	case s.earlier.coversAll(parts) && !f.out.withKey:
@@ -255,6 +256,9 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 	default:
 		err = s.hold.DetachToJob(ctx, limit, client.JobProcesses{Watched: f.pid, StepsRoot: f.jobPID})
 	}
+	if err == nil && f.jobPID != 0 {
+		err = f.startStepHelper(ctx, r, at.dialer.socket, parts)
+	}
 	if err == nil {
 		err = f.out.writeVariables(r.app, variables, parts)
 	}
@@ -262,6 +266,14 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 		r.app.Say("%s is held %s until `forgeyard release`, for at most %s", r.request, r.report.status.describeMode(), show.ShortDuration(lasts))
 	}
 	return err
+}
+
+func (f *acquireFlags) startStepHelper(ctx context.Context, r *scopeRun, socket string, parts []client.Part) error {
+	request := stephelper.Request{Socket: socket, Job: r.job, RootPID: f.jobPID}
+	for _, p := range parts {
+		request.HoldKeys = append(request.HoldKeys, p.Key())
+	}
+	return stephelper.StartIfNeeded(ctx, r.app, request)
 }
 
 // acquireFailedError is the result of the command when it holds nothing for the following steps.

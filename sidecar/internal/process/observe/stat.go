@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // Stat is a part of proc_pid_stat(5), of a process or of one thread.
@@ -153,6 +155,14 @@ func NamespacePIDs(pid int) []int {
 	}
 	line, _, _ := strings.Cut(rest, "\n")
 	return parseIDs(strings.Fields(line))
+}
+
+// PIDNamespace returns the inode of the innermost PID namespace of a process. It is 0 for a process that has ended,
+// or that this one may not inspect.
+func PIDNamespace(pid int) uint64 {
+	var stat unix.Stat_t
+	_ = unix.Stat(procDir(pid)+"/ns/pid", &stat) // the inode stays 0
+	return stat.Ino
 }
 
 // parseIDs leaves out the words that are not numbers.

@@ -3,6 +3,7 @@
 package stepstop
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,55 +16,97 @@ import (
 // jobEntry begins the entry that `forgeyard acquire` gives to the following steps.
 const jobEntry = "FORGEYARD_JOB_ID="
 
+// DescribeSteps notes what only the caller shows of the root that it has named. The caller ends long before a search.
+func DescribeSteps(root, caller observe.Process, job ownership.Job) node.JobSteps {
+	steps := node.JobSteps{
+		IsDeclared:    true,
+		RootPID:       root.PID,
+		RootStart:     root.StartTime,
+		IsRootForeign: !hasStartedCaller(root, caller, job),
+	}
+	if countNamespaces(root.PID) == countNamespaces(caller.PID) { // the root itself may belong to another user
+		steps.Namespace = observe.PIDNamespace(caller.PID)
+	}
+	return steps
+}
+
+// hasStartedCaller reports whether root is an ancestor of the caller. One with the id of another job counts only if
+// no further script lies between the two.
+func hasStartedCaller(root, caller observe.Process, job ownership.Job) bool {
+	ancestry := caller.Ancestry()
+	at := slices.Index(ancestry, root)
+	if at < 0 {
+		return false
+	}
+	isScript := func(id observe.Process) bool {
+		p, _ := readProcess(id, job) // zero if it has ended
+		return p.isShell && !p.isFork
+	}
+	top, _ := readProcess(root, job)
+	return !top.carriesOtherJob || !slices.ContainsFunc(ancestry[:at], isScript)
+}
+
 // readRoot reports false if the root has ended, or is not visible.
 func readRoot(s node.StepSearch) (root, bool) {
-	top, isAlive := readTree(observe.Process{PID: s.Root.PID, StartTime: s.Root.StartTime}, s.Job)
+	top, isAlive := readTree(observe.Process{PID: s.Steps.RootPID, StartTime: s.Steps.RootStart}, s.Job)
 	if !isAlive {
 		return root{}, false
 	}
-	pids := observe.NamespacePIDs(s.Root.PID)
-	r := root{process: top, isWatched: s.IsRootWatched}
-	r.isInit = len(pids) > 0 && pids[len(pids)-1] == 1
+	r := root{process: top, isWatched: s.IsRootWatched, isForeign: s.Steps.IsRootForeign}
+	r.isInit = readInnermostPID(top.id.PID) == 1
 	if r.isInit {
-		r.entered = readEntered(r.id, len(pids), s.Job)
+		namespace := cmp.Or(observe.PIDNamespace(top.id.PID), s.Steps.Namespace)
+		r.entered = readEntered(top.id, namespace, s.Job)
 	}
 	return r, true
 }
 
-// readEntered returns the other processes at a depth of PID namespaces whose parent is outside. Those of other
-// containers are among them, but do not carry the id of the job.
-func readEntered(first observe.Process, depth int, job ownership.Job) (entered []process) {
+// readEntered returns the other processes in the PID namespace of first whose parent is outside.
+func readEntered(first observe.Process, namespace uint64, job ownership.Job) (entered []process) {
+	depth := countNamespaces(first.PID)
 	pids, _ := observe.ListPIDs() // without /proc, the root was not found either
 	for _, pid := range pids {
 		stat, err := observe.ReadStat(pid)
-		if err != nil || pid == first.PID || len(observe.NamespacePIDs(pid)) != depth {
+		if err != nil || pid == first.PID || countNamespaces(pid) != depth {
 			continue
 		}
-		parentDepth := len(observe.NamespacePIDs(stat.Parent))
+		parentDepth := countNamespaces(stat.Parent)
 		isParentAbove := parentDepth > 0 && parentDepth < depth
 		if stat.Parent != 0 && !isParentAbove {
 			continue
 		}
-		if p, isAlive := readTree(stat.Process(), job); isAlive {
+		if p, isAlive := readTree(stat.Process(), job); isAlive && isInNamespace(p, namespace) {
 			entered = append(entered, p)
 		}
 	}
 	return entered
 }
 
-// readTree reports false if the process has ended, or is not visible.
-func readTree(id observe.Process, job ownership.Job) (process, bool) {
-	stat, err := observe.ReadStat(id.PID)
-	if err != nil || stat.Process() != id || id.State() != observe.Alive {
-		return process{}, false
+// isInNamespace asks the children of a process that may not be inspected, such as su.
+func isInNamespace(p process, namespace uint64) bool {
+	if own := observe.PIDNamespace(p.id.PID); own != 0 {
+		return own == namespace
 	}
-	p := process{
-		id:          id,
-		session:     stat.Session,
-		carriesJob:  carriesJob(id.PID, job),
-		isFork:      stat.IsForkWithoutExec(),
-		isShell:     observe.IsShell(id.PID),
-		isForgeyard: strings.HasPrefix(filepath.Base(observe.Program(id.PID)), "forgeyard"),
+	return slices.ContainsFunc(p.children, func(child process) bool { return isInNamespace(child, namespace) })
+}
+
+// countNamespaces returns 1 for a process of this PID namespace, and 0 for one that is not visible.
+func countNamespaces(pid int) int { return len(observe.NamespacePIDs(pid)) }
+
+// readInnermostPID returns the pid that a process has for itself, or 0.
+func readInnermostPID(pid int) int {
+	pids := observe.NamespacePIDs(pid)
+	if len(pids) == 0 {
+		return 0
+	}
+	return pids[len(pids)-1]
+}
+
+// readTree is readProcess with all processes below.
+func readTree(id observe.Process, job ownership.Job) (process, bool) {
+	p, isAlive := readProcess(id, job)
+	if !isAlive {
+		return process{}, false
 	}
 	children, _ := id.Children() // a hidden one cannot show the id either
 	for _, child := range children {
@@ -74,9 +117,30 @@ func readTree(id observe.Process, job ownership.Job) (process, bool) {
 	return p, true
 }
 
-func carriesJob(pid int, job ownership.Job) bool {
-	return slices.ContainsFunc(observe.Environment(pid), func(entry string) bool {
-		id, isJob := strings.CutPrefix(entry, jobEntry)
-		return isJob && job.Includes(ownership.Job(id))
-	})
+// readProcess reports false if the process has ended, or is not visible.
+func readProcess(id observe.Process, job ownership.Job) (process, bool) {
+	stat, err := observe.ReadStat(id.PID)
+	if err != nil || stat.Process() != id || id.State() != observe.Alive {
+		return process{}, false
+	}
+	carried := readJob(id.PID)
+	return process{
+		id:              id,
+		session:         stat.Session,
+		carriesJob:      job.Includes(carried),
+		carriesOtherJob: carried != "" && !job.Includes(carried) && !carried.Includes(job),
+		isFork:          stat.IsForkWithoutExec(),
+		isShell:         observe.IsShell(id.PID),
+		isForgeyard:     strings.HasPrefix(filepath.Base(observe.Program(id.PID)), "forgeyard"),
+	}, true
+}
+
+// readJob returns the id with which a process was started, or "".
+func readJob(pid int) ownership.Job {
+	for _, entry := range observe.Environment(pid) {
+		if id, isJob := strings.CutPrefix(entry, jobEntry); isJob {
+			return ownership.Job(id)
+		}
+	}
+	return ""
 }

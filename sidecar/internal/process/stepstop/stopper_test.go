@@ -10,9 +10,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // The kernel merges two signals that are pending at once, so a count of traps could miss the second.
@@ -20,12 +22,12 @@ func TestSearch_ChoosesAProcessOnceForTwoHoldsOfAJob(t *testing.T) {
 	t.Parallel()
 	exectest.SkipIfShort(t)
 	step := startStepThatIgnoresTerm(t)
-	root := node.Binding{PID: step.PID, StartTime: step.StartTime}
-	search := node.StepSearch{Job: "ci-7", UID: uint32(os.Geteuid()), Root: root, Begins: true}
-	var stopper Stopper
+	steps := node.JobSteps{RootPID: step.PID, RootStart: step.StartTime}
+	search := node.StepSearch{Job: "ci-7", UID: uint32(os.Geteuid()), Steps: steps, Begins: true}
+	stopper := NewStopper(clock.System())
 
-	ofFirstHold := stopper.Search(search)
-	ofSecondHold := stopper.Search(search)
+	ofFirstHold := stopper.Search(ownership.Key{1}, search)
+	ofSecondHold := stopper.Search(ownership.Key{2}, search)
 
 	require.Len(t, ofFirstHold, 1)
 	require.Equal(t, ofFirstHold, ofSecondHold)
