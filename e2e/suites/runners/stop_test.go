@@ -63,7 +63,7 @@ func TestForceRelease_StopsTheStepOfRoot(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m := newTeamWithPolicy(t, thisRelease, freeCancelsPolicy()).withRunner(t, cluster.SidecarConfig{})
+			m := newTeamWithPolicy(t, thisRelease, freeCancelsPolicy()).withRunner(t, cluster.SidecarConfig{Session: longSession})
 			requireStepIsStopped(t, m.site, at)
 		})
 	}
