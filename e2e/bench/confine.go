@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"os"
 	"os/exec"
@@ -166,12 +167,17 @@ func (j job) startShell(ctx context.Context) (*shell, *work, error) {
 	run, sidecar := sh.cmd.Process.Pid, j.sidecars[0].PID()
 	w.meters = append(w.meters, meter{name: "run", read: func() (time.Duration, error) { return measure.ProcessorTime(run) }})
 	w.meters = append(w.meters, j.meters()...)
+	sidecarName := "sidecar"
+	err = measure.ResetPeakMemory(sidecar)
+	if errors.Is(err, fs.ErrPermission) { // only root may, because the sidecar is not dumpable
+		sidecarName, err = "sidecar since its start", nil
+	}
 	w.peaks = func() ([]peak, error) {
 		ofSidecar, sidecarErr := sumPeakMemory(sidecar, 0)
 		ofRun, runErr := sumPeakMemory(run, sh.pid)
-		return []peak{{"sidecar", ofSidecar}, {"run and its supervisors", ofRun}}, errors.Join(sidecarErr, runErr)
+		return []peak{{sidecarName, ofSidecar}, {"run and its supervisors", ofRun}}, errors.Join(sidecarErr, runErr)
 	}
-	return sh, w, measure.ResetPeakMemory(sidecar)
+	return sh, w, err
 }
 
 // sumPeakMemory adds the peaks of a process and its descendants. It leaves out the tree below except.

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/measure"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 func TestALayerOfOneGigabyteNeedsNoDiskAndLittleMemory(t *testing.T) {
@@ -19,6 +20,7 @@ func TestALayerOfOneGigabyteNeedsNoDiskAndLittleMemory(t *testing.T) {
 		t.Skip("needs LONG=1")
 	}
 	requirePrograms(t, false, "curl", "truncate")
+	exectest.NeedRoot(t, "to read what the sidecar has written")
 	const size, maxMemory = 1 << 30, 45e6
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		received, _ := io.Copy(io.Discard, r.Body) // the test compares it

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,14 +16,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 )
 
 // asProgram makes this binary the program itself.
 const asProgram = "FORGEYARD_TEST_PROGRAM"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asProgram) != "" {
-		reportEnvironmentOfChild()
+	isHelper := slices.Contains(os.Args, watchdog.SelfTestArgument) || slices.Contains(os.Args, hotrestart.HolderArgument)
+	if os.Getenv(asProgram) != "" || isHelper { // a helper gets no environment
+		reportEnvironmentOfChildren()
 		main()
 	}
 	// check-config looks up the hosts of the examples.

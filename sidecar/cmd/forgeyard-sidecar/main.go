@@ -7,6 +7,8 @@ import (
 	"os"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/forgeyard/concurrency/shared/host/sdnotify"
 	"github.com/forgeyard/concurrency/shared/text/cmdline"
 	"github.com/forgeyard/concurrency/shared/text/safetext"
@@ -16,6 +18,7 @@ import (
 )
 
 func main() {
+	hideFromJobs()
 	if slices.Equal(os.Args[1:], []string{watchdog.SelfTestArgument}) {
 		exitWithError(watchdog.RunSelfTestChild())
 	}
@@ -34,6 +37,14 @@ func main() {
 		exitWithError(err)
 	}
 	exitWithError(runCLI(context.Background(), os.Args[1:], environ, os.Stdout))
+}
+
+// hideFromJobs keeps the other processes of this user and group from the environment, the memory and the
+// descriptors of this one (ptrace(2), "Ptrace access mode checking"). A child loses that at its exec.
+func hideFromJobs() {
+	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
+		fmt.Fprintf(os.Stderr, "forgeyard-sidecar: jobs can read the environment and the memory of this process: prctl: %v. Allow that system call\n", err)
+	}
 }
 
 // exitWithError exits with 0 if err is nil.

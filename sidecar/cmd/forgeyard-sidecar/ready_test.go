@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -17,17 +18,19 @@ import (
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
-// reportSocket names a socket to which each child of the sidecar sends its NOTIFY_SOCKET.
+// reportSocket names a socket to which the sidecar sends, at SIGUSR1, the NOTIFY_SOCKET that a reset hook would inherit.
 const reportSocket = "FORGEYARD_TEST_REPORT"
 
-func reportEnvironmentOfChild() {
-	if socket := os.Getenv(reportSocket); socket != "" && os.Args[1] != "serve" {
-		_ = sdnotify.Send([]string{"NOTIFY_SOCKET=" + socket}, "CHILD="+os.Getenv("NOTIFY_SOCKET")) // the test times out
-	}
+func reportEnvironmentOfChildren() {
+	asked := make(chan os.Signal, 1)
+	signal.Notify(asked, syscall.SIGUSR1)
+	go func() {
+		<-asked
+		_ = sdnotify.Send([]string{"NOTIFY_SOCKET=" + os.Getenv(reportSocket)}, "CHILD="+os.Getenv("NOTIFY_SOCKET")) // the test times out
+	}()
 }
 
-// The child is the self-test of the watchdog. The authority is down, which must not delay the
-// start of an enrolled sidecar.
+// The authority is down, which must not delay the start of an enrolled sidecar.
 func TestOnlyTheSidecarTellsSystemdThatItIsReady(t *testing.T) {
 	t.Parallel()
 	exectest.SkipIfShort(t)
@@ -40,12 +43,15 @@ func TestOnlyTheSidecarTellsSystemdThatItIsReady(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "-c", config)
 	cmd.Env = append(os.Environ(), asProgram+"=1", "XDG_RUNTIME_DIR="+dir, "NOTIFY_SOCKET="+filepath.Join(dir, "n"), reportSocket+"="+filepath.Join(dir, "n"))
 	require.NoError(t, cmd.Start())
-	for heard := map[string]bool{}; !heard["READY=1"] || !heard["CHILD="]; {
+	for heard := ""; heard != "CHILD="; {
 		message := make([]byte, 200)
 		n, _, err := systemd.ReadFrom(message)
 		require.NoError(t, err)
-		require.NotContains(t, string(message[:n]), "CHILD=/")
-		heard[string(message[:n])] = true
+		heard = string(message[:n])
+		require.NotContains(t, heard, "CHILD=/")
+		if heard == sdnotify.Ready {
+			require.NoError(t, cmd.Process.Signal(syscall.SIGUSR1))
+		}
 	}
 	var out bytes.Buffer
 	require.NoError(t, runCLI(t.Context(), []string{"status", "--socket", filepath.Join(dir, "data", "sidecar.sock")}, nil, &out))

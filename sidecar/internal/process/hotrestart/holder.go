@@ -53,6 +53,7 @@ func StartHolder(path string, sockets []*os.File, limit time.Duration) error {
 	}
 	defer passed.Close()
 	cmd := exec.Command("/proc/self/exe", HolderArgument, limit.String(), strconv.Itoa(len(sockets)))
+	cmd.Env = []string{} // other processes can read it after the exec
 	cmd.ExtraFiles = append([]*os.File{passed}, sockets...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C is not for it
 	if err := cmd.Start(); err != nil {

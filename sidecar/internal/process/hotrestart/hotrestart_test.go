@@ -19,6 +19,9 @@ import (
 
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == hotrestart.HolderArgument {
+		if len(os.Environ()) > 0 {
+			panic("the holder has inherited an environment")
+		}
 		if err := hotrestart.RunHolder(os.Args[2:]); err != nil {
 			panic(err)
 		}

@@ -31,11 +31,11 @@ func CommandLine(pid int) string {
 	return string(line)
 }
 
-// IsOwnProgramPID1 reports whether the first process of this PID namespace runs the same program as this one.
+// IsOwnProgramPID1 reports whether the first process of this PID namespace has the command line of this one.
+// Unlike its program, that can be read of a process that is not dumpable.
 func IsOwnProgramPID1() bool {
-	first, err := os.Stat(procDir(1) + "/exe")
-	own, ownErr := os.Stat("/proc/self/exe")
-	return err == nil && ownErr == nil && os.SameFile(first, own)
+	first := CommandLine(1)
+	return first != "" && first == CommandLine(os.Getpid())
 }
 
 // HasSocket reports whether a process has the socket with this inode open. It is false for one that has

@@ -2,10 +2,13 @@ package resethook
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/signal"
 	"strconv"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
@@ -28,6 +31,11 @@ var errUsage = errors.New("resethook: a supervisor's arguments are a pid and a c
 // kills them all, and so does the death of the Runner's process, because two hooks at one device
 // could break it.
 func Supervise(args, environ []string) (int, error) {
+	// The next sidecar finds this process by its environment, and through it a hook that has dropped its own.
+	// It has no secret that the hook lacks.
+	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 1, 0, 0, 0); err != nil {
+		return 0, fmt.Errorf("let the sidecar inspect the supervisor of the hook: %w", err)
+	}
 	if len(args) == 2 && args[0] == watchArgument {
 		return 0, supervise.Watch(args[1])
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 )
 
@@ -27,10 +29,12 @@ const broken = "STANDSTILL_BROKEN"
 func TestMain(m *testing.M) {
 	switch {
 	case len(os.Args) == 2 && os.Args[1] == watchdog.SelfTestArgument:
-		switch os.Getenv(broken) {
-		case "awake":
+		switch ofParent := observe.Environment(os.Getppid()); {
+		case len(os.Environ()) > 0:
+			panic("the child has inherited an environment")
+		case slices.Contains(ofParent, broken+"=awake"):
 			<-time.After(time.Hour)
-		case "exit":
+		case slices.Contains(ofParent, broken+"=exit"):
 			os.Exit(3)
 		}
 		panic(watchdog.RunSelfTestChild())

@@ -61,6 +61,7 @@ func SelfTest(ctx context.Context, limit time.Duration) error {
 	defer cancel()
 	var said bytes.Buffer
 	cmd := exec.CommandContext(limited, "/proc/self/exe", SelfTestArgument)
+	cmd.Env = []string{} // other processes can read it after the exec
 	cmd.Stderr = &said
 	err := cmd.Run()
 	switch {
