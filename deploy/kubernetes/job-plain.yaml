@@ -21,6 +21,7 @@ spec:
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
+        runAsGroup: 65532   # it inspects only processes of its own primary group
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: forgeyard-sidecar

@@ -16,10 +16,12 @@ description: |
 recommends: [forgeyard]
 
 contents:
+  # The unit has this group, which may run the program but not read it. Such a process is not
+  # dumpable (prctl(2)), so a job cannot open its memory in the moment after its start.
   - src: ${BIN}/forgeyard-sidecar
     dst: /usr/bin/forgeyard-sidecar
     expand: true
-    file_info: {mode: 0755}
+    file_info: {mode: 0715, owner: root, group: forgeyard}
   - src: deploy/systemd/forgeyard-sidecar.service
     dst: /usr/lib/systemd/system/forgeyard-sidecar.service
     file_info: {mode: 0644}

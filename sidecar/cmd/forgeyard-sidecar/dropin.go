@@ -24,7 +24,7 @@ const (
 	userDropIn = dropInDir + "/job-user.conf"
 )
 
-// userDropInText leaves Group= as it is, because that group may read the configuration.
+// userDropInText sets no Group=, so the sidecar gets the primary group of the user, as the jobs do.
 const userDropInText = `# Written by forgeyard-sidecar init --user, which also replaces it.
 # The sidecar serves only this user and root. systemd gives the user its directories at the next start.
 [Service]

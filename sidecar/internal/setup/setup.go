@@ -185,7 +185,7 @@ func checkExisting(path string, isAcceptable func([]byte) bool) error {
 }
 
 // writePrivate gives the file to a group and not to a user, because operators change the unit's
-// User= to that of their jobs, while its Group= stays.
+// User= to that of their jobs, while its SupplementaryGroups= stays.
 func (o Options) writePrivate(name string, text []byte) error {
 	if o.Group == nil {
 		return atomicfile.Write(o.In(name), text, 0o600)
