@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
 	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
 )
 
@@ -150,7 +152,7 @@ func (tm *team) installMachine(r *runner) error {
 
 func (tm *team) joinRunner(r *runner) {
 	require.NoError(tm.t, tm.installMachine(r))
-	r.sidecar = tm.startService(tm.newCommandOn(r, r.name,
+	r.sidecar = tm.startService(tm.newCommandAs(unit.FormatCommand(tm.t, unit.Sidecar, "ci"), r, r.name,
 		"FORGEYARD_SIDECAR_LOCAL_SOCKET="+r.socket(),
 		"FORGEYARD_SIDECAR_SESSION_TTL="+teamTTL.String(),
 		"FORGEYARD_SIDECAR_SESSION_GRACE="+teamGrace.String(),
@@ -212,8 +214,12 @@ func (tm *team) newCommand(name string, args ...string) cluster.Command {
 
 // newCommandOn is newCommand for the user ci of a runner.
 func (tm *team) newCommandOn(r *runner, name string, args ...string) cluster.Command {
-	asUser := []string{"setpriv", "--reuid=ci", "--regid=ci", "--clear-groups", "env", "HOME=/run/home/ci", r.mark()}
-	c := tm.newCommand(name, append(asUser, args...)...)
+	return tm.newCommandAs([]string{"setpriv", "--reuid=ci", "--regid=ci", "--clear-groups"}, r, name, args...)
+}
+
+// newCommandAs is newCommandOn with the command line that changes the user.
+func (tm *team) newCommandAs(asUser []string, r *runner, name string, args ...string) cluster.Command {
+	c := tm.newCommand(name, slices.Concat(asUser, []string{"env", "HOME=/run/home/ci", r.mark()}, args)...)
 	c.Network = "/run/netns/" + r.name
 	return c
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
 )
 
 const (
@@ -153,8 +154,8 @@ func (m *machine) startAuthority() {
 }
 
 func (m *machine) startSidecar() {
-	args := []string{"--reuid=ci", "--regid=ci", "--clear-groups", "--pdeathsig=KILL", "forgeyard-sidecar", "run", "-c", sidecarConfig}
-	m.sidecar = m.start(cluster.Command{Name: "sidecar", Path: "setpriv", Args: args})
+	args := unit.FormatCommand(m.t, unit.Sidecar, "ci", "forgeyard-sidecar", "run", "-c", sidecarConfig)
+	m.sidecar = m.start(cluster.Command{Name: "sidecar", Path: "env", Args: args})
 	m.awaitSuccess(m.sidecar, "forgeyard", "run", "--scope", "acme/custom:ready", "--", "true")
 }
 

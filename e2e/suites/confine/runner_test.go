@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/proctree"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
 )
 
 // This file gives one job a machine of its own, starts the job as a CI system does, and interrupts it. The Action
@@ -158,8 +159,8 @@ func (r *runner) startProcess(name string, command []string) *cluster.Process {
 }
 
 func (r *runner) startService() {
-	command := r.formatAsUser("FORGEYARD_SIDECAR_LOCAL_SOCKET="+r.socket(), "forgeyard-sidecar", "run", "-c", r.dataDir()+"/sidecar.yaml")
-	r.service = r.startProcess(r.name+"-sidecar", command)
+	command := r.formatInFolder("HOME=/home/ci", "FORGEYARD_SIDECAR_LOCAL_SOCKET="+r.socket(), "forgeyard-sidecar", "run", "-c", r.dataDir()+"/sidecar.yaml")
+	r.service = r.startProcess(r.name+"-sidecar", unit.FormatCommand(r.t, unit.Sidecar, "ci", command...))
 	r.run("forgeyard", "sidecar", "status", "--socket", r.socket(), "--wait", waitTimeout.String())
 }
 

@@ -13,12 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 // The pages on deployment, backup, upgrade and certificates are run as printed: each shell block,
 // in order, as root of a machine that exists for this test only. systemd does not run there,
-// so testdata/systemctl starts the ExecStart of the unit as its User, and waits for READY=1.
+// so testdata/systemctl starts the ExecStart of the unit with its user and groups, and waits for READY=1.
 func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 	t.Parallel()
 	exectest.NeedRoot(t, "as the deployment page does")
@@ -32,6 +33,9 @@ func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 			for i, step := range steps {
 				step = strings.ReplaceAll(step, "authority.example.com", "machine-1") // its name, see testdata/root
 				require.NoError(t, os.WriteFile(fmt.Sprintf("%s/step-%02d", dir, i+1), []byte(step), 0o600))
+			}
+			for _, name := range []string{unit.Authority, unit.Sidecar} {
+				exectest.Write(t, dir+"/as-"+name, []byte(unit.FormatScript(t, name)))
 			}
 			cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "--pid", "--net", "--uts", "--fork", "--kill-child",
 				"testdata/root", repository, dir)

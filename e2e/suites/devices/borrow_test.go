@@ -15,13 +15,14 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 )
 
 // Each text takes the folder of the lab. The host has the user ci, because root would pass every check of the sidecar.
 const (
-	hostUsers   = "root:x:0:0::/root:/bin/sh\nsshd:*:4321:4321::/run/sshd:/bin/false\nci:*:4322:4322::%s:/bin/sh\n"
-	sidecarAsCI = "#!/bin/sh\nchown -R ci %[1]s\nexec setpriv --reuid ci --regid 4322 --clear-groups %[1]s/bin/forgeyard-sidecar \"$@\"\n"
-	hostSSHD    = `ListenAddress 127.0.0.1:22
+	hostUsers = "root:x:0:0::/root:/bin/sh\nsshd:*:4321:4321::/run/sshd:/bin/false\nci:*:4322:4322::%s:/bin/sh\n"
+	hostSSHD  = `ListenAddress 127.0.0.1:22
 HostKey /run/host_key
 AuthorizedKeysFile /run/user_key.pub
 AuthenticationMethods publickey
@@ -57,7 +58,8 @@ func (l *lab) startLabHost(sshd string) *cluster.Sidecar {
 	}
 	createSSHKeys(t)
 	l.startServer(22, sshd, "-D", "-f", writeFile(t, "/run/sshd_config", fmt.Sprintf(hostSSHD, dir)))
-	writeFile(t, "/run/forgeyard-sidecar", fmt.Sprintf(sidecarAsCI, dir))
+	sidecar := defaultpath.CommandLine(unit.FormatCommand(t, unit.Sidecar, "ci", dir+"/bin/forgeyard-sidecar")...)
+	writeFile(t, "/run/forgeyard-sidecar", fmt.Sprintf("#!/bin/sh\nchown -R ci %s\nexec %s \"$@\"\n", dir, sidecar))
 	return l.startGuideNode("/run")
 }
 

@@ -16,6 +16,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -108,12 +110,15 @@ func startPortLab(t *testing.T, policy map[string]any) *portLab {
 func (l *portLab) dropRoot() {
 	wrappers := shortdir.New(l.t)
 	exectest.Open(l.t, wrappers, 0o755)
-	for _, name := range []string{"forgeyard", "forgeyard-sidecar"} {
+	for name, asNobody := range map[string][]string{
+		"forgeyard":         {"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--pdeathsig=keep"},
+		"forgeyard-sidecar": unit.FormatCommand(l.t, unit.Sidecar, "nobody"),
+	} {
 		exectest.Write(l.t, filepath.Join(wrappers, name), fmt.Appendf(nil, `#!/bin/bash
 [ "$(id -u)" = 0 ] || exec %[1]s "$@"
 chown -R 65534:65534 %[2]s 2>/dev/null
-exec setpriv --reuid=65534 --regid=65534 --clear-groups --pdeathsig=keep %[1]s "$@"
-`, exectest.CopyForAll(l.t, filepath.Join(l.Bin, name), 0o755), l.Dir))
+exec %[3]s %[1]s "$@"
+`, exectest.CopyForAll(l.t, filepath.Join(l.Bin, name), 0o755), l.Dir, defaultpath.CommandLine(asNobody...)))
 	}
 	l.Bin = wrappers
 	l.Env = append(l.Env, "PATH="+wrappers+":"+os.Getenv("PATH"))
@@ -131,8 +136,8 @@ func (l *portLab) runSteps(on *cluster.Sidecar, script string) string {
 	cmd.Path, cmd.Args = "/bin/bash", []string{"bash", "-ec", l.formatPrelude() + script}
 	socket, err := os.Stat(on.Socket)
 	require.NoError(l.t, err)
-	owner := socket.Sys().(*syscall.Stat_t)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: owner.Uid, Gid: owner.Gid}}
+	uid := socket.Sys().(*syscall.Stat_t).Uid // the group of root and of nobody has the same id
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
 	out, err := cmd.Output()
 	if failed, isExit := err.(*exec.ExitError); isExit {
 		require.NoError(l.t, err, "%s", failed.Stderr)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
 )
 
 // image is the kernel and the file system of a guest.
@@ -38,6 +39,7 @@ func newImage(t testing.TB) image {
 	im.addBuiltPrograms("forgeyard", "forgeyard-sidecar", "forgeyard-supervisor")
 	im.addModules("veth.ko", "sch_ingress.ko", "cls_bpf.ko", "inet_diag.ko", "tcp_diag.ko")
 	require.NoError(t, os.CopyFS(im.root+"/test", os.DirFS("testdata")))
+	im.writeFile("/test/as-sidecar", []byte(unit.FormatScript(t, unit.Sidecar)))
 	im.copyFile("testdata/init.sh", "/init")
 	return im
 }

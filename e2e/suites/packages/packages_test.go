@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
 )
 
 // What an operator does with the packages: install them, write the configuration,
@@ -72,13 +73,13 @@ func (s site) checkRemoval(asked func() string) {
 	require.NoError(s, os.RemoveAll(wants))
 	require.NoError(s, os.MkdirAll(wants, 0o755))
 	units := []string{"forgeyard-authority.service", "forgeyard-sidecar.service"}
-	for _, unit := range units {
-		require.NoError(s, os.Symlink("/usr/lib/systemd/system/"+unit, filepath.Join(wants, unit)))
+	for _, name := range units {
+		require.NoError(s, os.Symlink("/usr/lib/systemd/system/"+name, filepath.Join(wants, name)))
 	}
 	runProgram(s.T, "chroot", s.root, "dpkg", "--purge", "forgeyard", "forgeyard-sidecar", "forgeyard-authority")
-	for _, unit := range units {
-		require.Contains(s, asked(), "stop "+unit)
-		require.NoFileExists(s, filepath.Join(wants, unit))
+	for _, name := range units {
+		require.Contains(s, asked(), "stop "+name)
+		require.NoFileExists(s, filepath.Join(wants, name))
 	}
 	require.NoFileExists(s, s.path("usr/bin/forgeyard-authority"))
 	require.FileExists(s, s.path("var/lib/forgeyard-authority/store/authority.db"), "epochs must not be given again after a new installation")
@@ -209,23 +210,16 @@ func (s site) hasCompletions() {
 // startUnit does what systemd does with the command lines of a unit.
 func (s site) startUnit(name, ops string) {
 	s.Helper()
-	text, err := os.ReadFile(s.path("usr/lib/systemd/system/" + name + ".service"))
-	require.NoError(s, err)
-	said := map[string][]string{}
-	for line := range strings.Lines(string(text)) {
-		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok {
-			said[key] = append(said[key], value)
-		}
-	}
-	require.Len(s, said["User"], 1)
-	as := accountOf(s.T, s.root, said["User"][0])
-	for _, dir := range said["RuntimeDirectory"] {
+	owner := accountOf(s.T, s.root, unit.ReadSetting(s, name, "User")[0])
+	for _, dir := range unit.ReadSetting(s, name, "RuntimeDirectory") {
 		require.NoError(s, os.MkdirAll(s.path("run/"+dir), 0o700))
-		require.NoError(s, os.Chown(s.path("run/"+dir), int(as.uid), int(as.gid)))
+		require.NoError(s, os.Chown(s.path("run/"+dir), int(owner.uid), int(owner.gid)))
 	}
-	for _, before := range said["ExecStartPre"] {
-		s.runProgram(as, strings.Fields(before)...)
+	formatCommand := func(key string) []string {
+		lines := unit.ReadSetting(s, name, key)
+		require.Len(s, lines, 1)
+		return unit.FormatCommand(s, name, "", strings.Fields(lines[0])...)
 	}
-	require.Len(s, said["ExecStart"], 1)
-	s.waitUntilReady(s.startDaemon(as, strings.Fields(said["ExecStart"][0])...), ops)
+	s.runProgram(rootAccount(), formatCommand("ExecStartPre")...)
+	s.waitUntilReady(s.startDaemon(rootAccount(), formatCommand("ExecStart")...), ops)
 }

@@ -15,7 +15,9 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/released"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
 	"github.com/forgeyard/concurrency/e2e/relay"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
@@ -71,12 +73,10 @@ func newTeamWithPolicy(t *testing.T, installed release, policy cluster.Serving) 
 }
 
 // sidecarLauncher starts a sidecar as jobUser. It takes the arguments `run --config FILE`, with the file in the
-// data directory.
+// data directory. %s is the command line that changes the user.
 const sidecarLauncher = `#!/bin/sh -e
-user=` + jobUser + `
-sidecar=$(dirname "$0")/installed/forgeyard-sidecar
-chown -R $user "$(dirname "$3")"
-exec setpriv --reuid=$user --regid="$(id -g $user)" --clear-groups --pdeathsig=keep "$sidecar" "$@"
+chown -R ` + jobUser + ` "$(dirname "$3")"
+exec %s "$(dirname "$0")/installed/forgeyard-sidecar" "$@"
 `
 
 // createBin gives the team programs of its own, which install replaces.
@@ -84,7 +84,8 @@ func (m *team) createBin(t *testing.T) {
 	m.Bin = filepath.Join(m.Dir, "bin")
 	require.NoError(t, os.Mkdir(m.Bin, 0o755))
 	exectest.Open(t, m.Bin, 0o755)
-	exectest.Write(t, filepath.Join(m.Bin, "forgeyard-sidecar"), []byte(sidecarLauncher))
+	asJobUser := defaultpath.CommandLine(unit.FormatCommand(t, unit.Sidecar, jobUser)...)
+	exectest.Write(t, filepath.Join(m.Bin, "forgeyard-sidecar"), fmt.Appendf(nil, sidecarLauncher, asJobUser))
 	for _, name := range []string{"forgeyard", "forgeyard-authority"} {
 		require.NoError(t, os.Symlink("installed/"+name, filepath.Join(m.Bin, name)))
 	}

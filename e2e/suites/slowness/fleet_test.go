@@ -186,9 +186,9 @@ func (f *fleet) startSidecarOf(r *runner) {
 }
 
 func (f *fleet) startSidecarProcess(r *runner) {
-	const script = `mount --bind "$0" /proc/sys/kernel/random/boot_id
-		exec setpriv --reuid ci --regid forgeyard --clear-groups --pdeathsig keep forgeyard-sidecar run -c "$1"`
-	r.sidecar = f.start(r.name, rootUser, "unshare", "--mount", "sh", "-ec", script, r.bootIDFile(), r.configFile())
+	const script = `mount --bind "$0" /proc/sys/kernel/random/boot_id; exec "$@"`
+	withBootID := []string{"--mount", "sh", "-ec", script, r.bootIDFile()}
+	r.sidecar = f.start(r.name, rootUser, "unshare", append(withBootID, f.formatSidecar(r.configFile())...)...)
 }
 
 // startRun starts `forgeyard run` on the scope of that name.

@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/internal/slowdisk"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
 	"github.com/forgeyard/concurrency/e2e/relay"
 	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 	"github.com/forgeyard/concurrency/shared/testkit/pgtest"
@@ -61,16 +62,16 @@ for address in ` + firstNameServer + ` ` + secondNameServer + `; do
 	echo "nameserver $address" >>/etc/resolv.conf
 done
 
-add_user() { # NAME GROUP ID DATA-DIRECTORY
-	sed -i "/^$1:/d" /etc/passwd
-	sed -i "/^$2:/d" /etc/group
-	echo "$1:x:$3:$3::/nonexistent:/bin/sh" >>/etc/passwd
-	echo "$2:x:$3:" >>/etc/group
-	mkdir -p "$4"
-	mount -t tmpfs -o "uid=$3,gid=$3,mode=700" tmpfs "$4"
+add_user() { # NAME ID DATA-DIRECTORY
+	sed -i "/^$1:/d" /etc/passwd /etc/group
+	echo "$1:x:$2:$2::/nonexistent:/bin/sh" >>/etc/passwd
+	echo "$1:x:$2:" >>/etc/group
+	mkdir -p "$3"
+	mount -t tmpfs -o "uid=$2,gid=$2,mode=700" tmpfs "$3"
 }
-add_user forgeyard-authority forgeyard-authority "$1" ` + authorityData + `
-add_user ci forgeyard "$2" ` + sidecarData + `
+grep -q ^forgeyard: /etc/group || echo forgeyard:x:4712: >>/etc/group
+add_user forgeyard-authority "$1" ` + authorityData + `
+add_user ci "$2" ` + sidecarData + `
 install -d -o ci -m 700 /run/forgeyard-sidecar
 install -d -m 1777 /run/tmp
 
@@ -79,7 +80,7 @@ for program in forgeyard forgeyard-supervisor forgeyard-authority forgeyard-side
 	touch "/run/bin/$program"
 	mount --bind "$0/$program" "/run/bin/$program"
 done
-install -g forgeyard -m 750 "$0/forgeyard-enter" /run/bin
+install -g ci -m 750 "$0/forgeyard-enter" /run/bin
 setcap cap_sys_admin,cap_sys_chroot,cap_setpcap=p /run/bin/forgeyard-enter`
 
 // team is the authority and one runner of docs/team.md, on one machine. No configuration file is edited.
@@ -170,9 +171,14 @@ func (m *team) startSidecar() *cluster.Process {
 	line := m.mustRun(rootUser, "forgeyard", "token", "create", "--tenant", "acme", "--join-line")
 	line = strings.Replace(strings.TrimSpace(line), " --start", "", 1)
 	m.mustRun(rootUser, "sh", "-ec", line+" --node runner --ports "+m.portOf(m.nodeLink)+",7401")
-	sidecar := m.start("sidecar", ciUser, "forgeyard-sidecar", "run", "-c", configDir+"/sidecar.yaml")
+	sidecar := m.start("sidecar", rootUser, "env", m.formatSidecar(configDir+"/sidecar.yaml")...)
 	m.awaitSuccess(sidecar, "forgeyard", "sidecar", "status", "--wait", "10s")
 	return sidecar
+}
+
+// formatSidecar returns the command line with which root starts a sidecar for ci.
+func (m *team) formatSidecar(config string) []string {
+	return unit.FormatCommand(m.t, unit.Sidecar, "ci", "forgeyard-sidecar", "run", "-c", config)
 }
 
 func (m *team) startRelay(targetPort int) *relay.Relay {

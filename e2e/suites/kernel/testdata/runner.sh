@@ -5,15 +5,16 @@
 
 declare -A runs # the process id of each job's run
 
+# The sh of BusyBox would run its own setpriv in as-sidecar.
 start_sidecar() { # NODE [PROGRAM]
-    "${become_user[@]}" "${2:-forgeyard-sidecar}" run --config "/nodes/$1/sidecar.yaml" >"/tmp/$1.sidecar.log" 2>&1 &
+    HOME=/home/ci bash /test/as-sidecar ci "${2:-forgeyard-sidecar}" run --config "/nodes/$1/sidecar.yaml" >"/tmp/$1.sidecar.log" 2>&1 &
     await_sidecar "$1"
 }
 
 # Only this sidecar finds no hardware clock.
 start_sidecar_without_clock() { # NODE
     unshare -m bash -c 'mount -t tmpfs none /sys/class/rtc && exec "$@"' bash \
-        "${become_user[@]}" forgeyard-sidecar run --config "/nodes/$1/sidecar.yaml" >"/tmp/$1.sidecar.log" 2>&1 &
+        env HOME=/home/ci bash /test/as-sidecar ci forgeyard-sidecar run --config "/nodes/$1/sidecar.yaml" >"/tmp/$1.sidecar.log" 2>&1 &
     await_sidecar "$1"
 }
 
