@@ -65,23 +65,40 @@ func (r Release) CheckOut(dir string) error {
 // Programs returns the folder with the programs of the release. It builds them only if this user's cache lacks
 // them.
 func (r Release) Programs() (string, error) {
+	return r.findOrBuild("", `
+		CGO_ENABLED=0 go build -trimpath -buildvcs=true -ldflags=-w -o bin/ ./authority/cmd/forgeyard* ./sidecar/cmd/forgeyard*
+		chmod go-w bin/*
+		mv bin out`)
+}
+
+// Packages is Programs for what `make packages` of the release builds for this machine. The folder also has the
+// GitHub Action of the release, in github-action.
+func (r Release) Packages() (string, error) {
+	return r.findOrBuild("-packages", `
+		make packages ONLY="$(go env GOOS)/$(go env GOARCH)"
+		mv dist out
+		cp -r deploy/github-action out`)
+}
+
+// findOrBuild takes a script that creates the folder out in a checkout.
+func (r Release) findOrBuild(suffix, script string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()
 	}
-	bin := filepath.Join(cache, "forgeyard-releases", r.Commit+"-"+runtime.GOOS+"-"+runtime.GOARCH)
-	if _, err := os.Stat(bin); err == nil {
-		return bin, nil
+	dir := filepath.Join(cache, "forgeyard-releases", r.Commit+"-"+runtime.GOOS+"-"+runtime.GOARCH+suffix)
+	if _, err := os.Stat(dir); err == nil {
+		return dir, nil
 	}
-	return bin, r.build(bin)
+	return dir, r.build(dir, script)
 }
 
-// build creates bin by a rename, so that no other test process sees half of it.
-func (r Release) build(bin string) error {
-	if err := os.MkdirAll(filepath.Dir(bin), 0o755); err != nil {
+// build creates dir by a rename, so that no other test process sees half of it.
+func (r Release) build(dir, script string) error {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return err
 	}
-	source, err := os.MkdirTemp(filepath.Dir(bin), "build-")
+	source, err := os.MkdirTemp(filepath.Dir(dir), "build-")
 	if err != nil {
 		return err
 	}
@@ -89,14 +106,12 @@ func (r Release) build(bin string) error {
 	if err := r.CheckOut(source); err != nil {
 		return err
 	}
-	cmd := exec.Command("sh", "-ec", `
-		CGO_ENABLED=0 go build -trimpath -buildvcs=true -ldflags=-w -o bin/ ./authority/cmd/forgeyard* ./sidecar/cmd/forgeyard*
-		chmod go-w bin/*`)
+	cmd := exec.Command("sh", "-ec", script)
 	cmd.Dir = source
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the programs of %s: %w: %s", r.Commit, err, out)
+		return fmt.Errorf("build release %s: %w: %s", r.Version, err, out)
 	}
-	err = os.Rename(filepath.Join(source, "bin"), bin)
+	err = os.Rename(filepath.Join(source, "out"), dir)
 	if errors.Is(err, os.ErrExist) {
 		return nil // another process was faster
 	}

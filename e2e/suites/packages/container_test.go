@@ -2,6 +2,7 @@ package packages_test
 
 import (
 	"context"
+	"fmt"
 	"io/fs"
 	"net"
 	"os"
@@ -141,6 +142,15 @@ func (c container) asUser(name string) container {
 	return c
 }
 
+// inTest returns the container for the scripts of a subtest.
+func (c container) inTest(t *testing.T) container {
+	c.T = t
+	return c
+}
+
+// path returns how the test reaches a file of the container.
+func (c container) path(name string) string { return filepath.Join("/proc", c.leader, "root", name) }
+
 // prepareScript returns the command that runs a script in the container.
 func (c container) prepareScript(script string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(c.Context(), 5*time.Minute)
@@ -181,4 +191,10 @@ func (c container) failScript(code int, script string) (output string) {
 	require.ErrorAs(c, err, &exit)
 	require.Equal(c, code, exit.ExitCode())
 	return out
+}
+
+// awaitCondition repeats a command of the shell. It gives up before systemd's default stop timeout of 90 s.
+func (c container) awaitCondition(condition string) {
+	c.Helper()
+	c.runScript(fmt.Sprintf(`until %s; do test "$SECONDS" -lt 60; sleep 0.1; done`, condition))
 }

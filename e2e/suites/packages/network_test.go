@@ -18,12 +18,14 @@ type network struct {
 	*testing.T
 	names []string // of its machines, each also below example.com
 	key   string   // of all users and all servers of ssh
+	// dist has the packages that a new machine gets.
+	dist string
 }
 
 // newNetwork prepares a network for machines of these names. The test must be alone.
 func newNetwork(t *testing.T, names ...string) network {
 	t.Helper()
-	n := network{T: t, names: names, key: filepath.Join(t.TempDir(), "key")}
+	n := network{T: t, names: names, key: filepath.Join(t.TempDir(), "key"), dist: distDir(t)}
 	runProgram(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", n.key)
 	runProgram(t, "ip", "link", "add", bridge, "up", "type", "bridge")
 	return n
@@ -40,7 +42,7 @@ func (n network) bootMachine(name string) container {
 	root := copyOfThisMachine(n.T)
 	files := filepath.Join(root, "opt/network")
 	require.NoError(n, os.CopyFS(files, os.DirFS("testdata/network")))
-	runProgram(n.T, "cp", append(findDebianPackages(n.T), n.key, n.key+".pub", files)...)
+	runProgram(n.T, "cp", append(findDebianPackagesIn(n.T, n.dist), n.key, n.key+".pub", files)...)
 	hosts := []string{"127.0.0.1 localhost"}
 	for _, each := range n.names {
 		hosts = append(hosts, fmt.Sprintf("%s %s.example.com %[2]s", n.addressOf(each), each))

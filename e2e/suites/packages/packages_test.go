@@ -97,7 +97,12 @@ func TestDebianPackagesPassLintian(t *testing.T) {
 
 func findDebianPackages(t *testing.T) []string {
 	t.Helper()
-	packages, err := filepath.Glob(filepath.Join(distDir(t), "*_"+runtime.GOARCH+".deb"))
+	return findDebianPackagesIn(t, distDir(t))
+}
+
+func findDebianPackagesIn(t *testing.T, dist string) []string {
+	t.Helper()
+	packages, err := filepath.Glob(filepath.Join(dist, "*_"+runtime.GOARCH+".deb"))
 	require.NoError(t, err)
 	require.Len(t, packages, 3, "`make packages` builds them")
 	return packages
@@ -176,6 +181,7 @@ func (s site) hasPrivateFiles() {
 		uid, gid uint32
 		mode     fs.FileMode
 	}{
+		"usr/bin/forgeyard-sidecar":          {0, s.sidecar.gid, 0o715},
 		"etc/forgeyard/sidecar.yaml":         {0, s.sidecar.gid, 0o640},
 		"var/lib/forgeyard-authority/store":  {s.authority.uid, s.authority.gid, fs.ModeDir | 0o700},
 		"var/lib/forgeyard-authority/memory": {s.authority.uid, s.authority.gid, fs.ModeDir | 0o700},

@@ -82,9 +82,3 @@ func (s sshServer) requireWorkGoesOn(user, command string) {
 	s.runScript("touch /srv/work/gate")
 	s.awaitCondition("test -e /srv/work/finished")
 }
-
-// awaitCondition repeats a command of the shell. It gives up before systemd's default stop timeout of 90 s.
-func (s sshServer) awaitCondition(condition string) {
-	s.Helper()
-	s.runScript(fmt.Sprintf(`until %s; do test "$SECONDS" -lt 60; sleep 0.1; done`, condition))
-}

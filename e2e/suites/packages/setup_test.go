@@ -3,6 +3,7 @@ package packages_test
 import (
 	"archive/tar"
 	"encoding/json"
+	"flag"
 	"io"
 	"os"
 	"os/exec"
@@ -40,7 +41,8 @@ func rerunInNamespaces(t *testing.T) bool {
 		return true
 	}
 	exectest.NeedRoot(t, "to install packages")
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=20m")
+	_, subtests, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$/"+subtests, "-test.v", "-test.parallel=4", "-test.timeout=20m")
 	cmd.Env = append(os.Environ(), mark+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}
 	out, err := cmd.CombinedOutput()

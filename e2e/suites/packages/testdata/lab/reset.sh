@@ -19,6 +19,9 @@ confined)
     grep -q '^NoNewPrivs:.1$' /proc/self/status
     grep -q '^Seccomp:.2$' /proc/self/status
     grep -q '^CapBnd:.0*$' /proc/self/status
+    test "$(id -gn)" = ci
+    test -r /etc/forgeyard/sidecar.yaml
+    grep -q FORGEYARD_RESET_LEASE= "/proc/$PPID/environ" # so the next sidecar finds the supervisor
     findmnt --options ro /etc
     ;;
 esac
