@@ -1,6 +1,6 @@
 // Ties the lease to its job: the lease ends with the job, and the running step is stopped if the lease ends early.
 
-import { findSharedRunner, isInContainer, readForgeyardOutput, runForgeyard } from "./processes.mjs";
+import { findSharedRunner, isInContainer, runForgeyard } from "./processes.mjs";
 import { printCommand, readBooleanInput, readInput, StepError } from "./step.mjs";
 
 /**
@@ -14,13 +14,13 @@ const initPid = 1;
 /**
  * Returns the tie that the input ends-with-job asks for, as far as this runner supports it.
  * @param {import("./processes.mjs").Process | undefined} runner
- * @returns {Promise<JobTie>}
+ * @returns {JobTie}
  */
-export async function chooseJobTie(runner) {
+export function chooseJobTie(runner) {
   const wantsTimedBlock = readBooleanInput("ends-with-job");
   const isWanted = wantsTimedBlock || readInput("ends-with-job") === "";
   const stepRoot = runner?.pid ?? findOuterProcess();
-  const stopsSteps = isWanted && stepRoot !== undefined && (await canStopSteps());
+  const stopsSteps = isWanted && stepRoot !== undefined;
 
   const flags = [];
   if (stopsSteps) flags.push(`--job-pid=${stepRoot}`);
@@ -37,15 +37,6 @@ export async function chooseJobTie(runner) {
 /** Returns the pid of a process above the steps, for a job that has no runner process of its own. */
 function findOuterProcess() {
   return findSharedRunner()?.pid ?? (isInContainer() ? initPid : undefined);
-}
-
-/**
- * Peer 0.9: its command lacks both --job-pid and this subcommand, and its sidecar would not end such a lease. A sidecar
- * that is down may be of that release.
- */
-async function canStopSteps() {
-  const abilities = await readForgeyardOutput(["sidecar", "abilities"]);
-  return abilities.split("\n").includes("job-steps");
 }
 
 /**

@@ -4,7 +4,6 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, statSync } from "node:fs";
 import { constants } from "node:os";
-import { text } from "node:stream/consumers";
 
 import { StepError } from "./step.mjs";
 
@@ -92,15 +91,6 @@ export async function runForgeyard(args, cancel, options = {}) {
   const code = await awaitExitCode(child);
   cancel.removeEventListener("abort", terminate);
   return code;
-}
-
-/**
- * Returns the standard output of forgeyard, and drops its errors.
- * @param {string[]} args
- */
-export async function readForgeyardOutput(args) {
-  const child = await startProgram("forgeyard", args, { stdio: ["ignore", "pipe", "ignore"] });
-  return child.stdout ? text(child.stdout) : "";
 }
 
 /**

@@ -270,8 +270,7 @@ type JobProcesses struct {
 	// Watched ends the hold when it ends, as in DetachToProcess.
 	Watched int32
 	// StepsRoot is the process below which the steps run. With it and without Watched, the hold needs renewals as with
-	// EndsWithJob. If the hold ends early, the sidecar stops the running step. A sidecar without the ability job-steps
-	// ignores it.
+	// EndsWithJob. If the hold ends early, the sidecar stops the running step.
 	StepsRoot int32
 }
 

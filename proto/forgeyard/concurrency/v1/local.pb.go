@@ -2049,8 +2049,8 @@ type DetachRequest struct {
 	Detach  *durationpb.Duration   `protobuf:"bytes,2,opt,name=detach,proto3" json:"detach,omitempty"` // the hold ends after this time, at most 24 hours
 	Pid     int32                  `protobuf:"varint,3,opt,name=pid,proto3" json:"pid,omitempty"`      // it also ends with this process: one of the same user, or an ancestor of the caller. 0: as before
 	// The steps of the job run below this process. The hold then ends with its job: with pid, or else after 40 s without
-	// a renewal. If it ends early, the sidecar stops the running step, provided that it sees the process. It needs the
-	// ability job-steps. 0: as before
+	// a renewal. If it ends early, the sidecar stops the running step, provided that it may inspect that
+	// step and sees the process. 0: as before
 	JobPid        int32 `protobuf:"varint,1000,opt,name=job_pid,json=jobPid,proto3" json:"job_pid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
