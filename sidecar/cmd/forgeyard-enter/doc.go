@@ -9,7 +9,8 @@
 //
 // # Guarantees
 //
-//   - It joins no namespace of the machine or of another user (TestEnter_RefusesTheNamespacesOfOthers).
+//   - It joins only namespaces of a user namespace that its caller has made, directly below the caller's own
+//     (TestEnter_RefusesTheNamespacesOfOthers).
 //   - The program gets no capability, and inherits no descriptor of a namespace (TestEnter_LeavesNoRightAndNoDescriptor).
 //   - It can gain no right, unless root has listed its user in /etc/forgeyard/allow-sudo and it joins no mount
 //     namespace (TestEnter_AllowsSetuidOnlyForAListedUser).

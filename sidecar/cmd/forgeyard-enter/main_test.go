@@ -65,7 +65,13 @@ func commandOf(uid uint32, args ...string) *exec.Cmd {
 func startUnshare(t *testing.T, uid uint32, flags ...string) string {
 	t.Helper()
 	args := append([]string{"unshare", "--net", "--mount"}, flags...)
-	cmd := commandOf(uid, append(args, "sh", "-c", "echo ready; read -r line")...)
+	return startWaiting(t, commandOf(uid, args...))
+}
+
+// startWaiting adds a shell that waits to the arguments of cmd, and returns its folder in /proc.
+func startWaiting(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
+	cmd.Args = append(cmd.Args, "sh", "-c", "echo ready; read -r line")
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()
@@ -103,21 +109,36 @@ func runScript(t *testing.T, program, networkOf, mountsOf, script string, flags 
 	return string(out), err
 }
 
+// startInContainer is startUnshare for user, inside a user namespace of root.
+func startInContainer(t *testing.T) string {
+	t.Helper()
+	cmd := commandOf(user, "unshare", "--map-root-user", "--net", "--mount")
+	ids := []syscall.SysProcIDMap{{Size: 65536}}
+	cmd.SysProcAttr.Cloneflags = unix.CLONE_NEWUSER
+	cmd.SysProcAttr.UidMappings = ids
+	cmd.SysProcAttr.GidMappings = ids
+	cmd.SysProcAttr.GidMappingsEnableSetgroups = true
+	return startWaiting(t, cmd)
+}
+
 func TestEnter_RefusesTheNamespacesOfOthers(t *testing.T) {
 	program := install(t)
 	own := startUnshare(t, user, "--map-root-user")
+	const refusal = "this user has not made it, or has made it inside another user namespace; the command was not started\n"
 	for name, other := range map[string]string{
-		"the machine":         "/proc/self",
-		"a container of root": startUnshare(t, 0),
-		"another user":        startUnshare(t, otherUser, "--map-root-user"),
+		"the machine":                         "/proc/self",
+		"a container of root":                 startUnshare(t, 0),
+		"another user":                        startUnshare(t, otherUser, "--map-root-user"),
+		"its own, inside a container of root": startInContainer(t),
+		"its own, two levels down":            startUnshare(t, user, "--map-root-user", "unshare", "--user", "--net", "--mount"),
 	} {
 		out, err := runScript(t, program, other, own, "echo started")
 		require.Error(t, err, name)
-		require.Equal(t, "forgeyard-enter: join the network namespace: this user has not made it; the command was not started\n", out, name)
+		require.Equal(t, "forgeyard-enter: join the network namespace: "+refusal, out, name)
 
 		out, err = runScript(t, program, own, other, "echo started")
 		require.Error(t, err, name)
-		require.Equal(t, "forgeyard-enter: join the mount namespace: this user has not made it; the command was not started\n", out, name)
+		require.Equal(t, "forgeyard-enter: join the mount namespace: "+refusal, out, name)
 	}
 }
 
