@@ -32,6 +32,9 @@ func allowSudo(ctx context.Context, out io.Writer, name string) error {
 	if err != nil {
 		return err
 	}
+	if err := sudolist.CheckLines(text); err != nil {
+		fmt.Fprintf(out, "Warning: %v.\n", err)
+	}
 	if !sudolist.Contains(text, uid) {
 		if text != "" && !strings.HasSuffix(text, "\n") {
 			text += "\n"

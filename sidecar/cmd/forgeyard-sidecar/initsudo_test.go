@@ -76,3 +76,14 @@ func TestInit_RejectsAllowSudoThatCannotWork(t *testing.T) {
 	require.ErrorIs(t, err, sudolist.ErrUntrusted)
 	require.NoFileExists(t, packagedConfig)
 }
+
+func TestInit_NamesABadLineOfTheList(t *testing.T) {
+	t.Parallel()
+	playPackagedMachine(t)
+	require.NoError(t, os.Mkdir(packagedDir, 0o755))
+	require.NoError(t, os.WriteFile(sudolist.Path, []byte("deploy\n"), 0o644))
+	out, err := runInit(t, "token", "--ca-file", dirWithCA(t)+"/ca.pem", "--user", "ci", "--allow-sudo")
+	require.NoError(t, err)
+	require.Contains(t, out, `allow-sudo:1: "deploy" is not a user id`)
+	require.True(t, sudolist.IsListed(61001))
+}

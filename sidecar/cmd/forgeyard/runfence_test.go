@@ -77,10 +77,7 @@ func TestFence_StartsNoCommandIfItsKeeperIsLostBeforeTheGrant(t *testing.T) {
 
 func TestFence_FailsARunThatIgnoresARefusedSudo(t *testing.T) {
 	t.Parallel()
-	exectest.NeedNamespaces(t)
-	self, err := os.Executable()
-	require.NoError(t, err)
-	r := runner{t: t, by: []string{"setpriv", "--reuid=4711", "--regid=4711", "--clear-groups"}, self: self}.withEnter()
+	r := newOrdinaryRunner(t).withEnter()
 	dir := t.TempDir()
 	exectest.Open(t, dir, 0o777)
 	// This sudo allows everything, unless setuid programs are stopped.

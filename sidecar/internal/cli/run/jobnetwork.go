@@ -4,6 +4,7 @@ package run
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/sudolist"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
 )
 
@@ -163,12 +165,28 @@ func (n *jobNetwork) reportNamespaces() {
 	}
 	switch {
 	case !n.hasUserNamespace():
+		n.reportBadSudoList()
 	case confine.WouldLoseGroups():
 		n.app.Say("--confine: the job cannot give files to the further groups of its user, and sees no files of other processes in /proc, "+
 			"because %v", n.prepared.WhyNoKeeper)
 	case n.choice == defaultFence && joblog.HasReader(n.app):
 		n.app.Say("fence: the job sees the files of other users as those of nobody, and no files of other processes in /proc, "+
 			"because %v", n.prepared.WhyNoKeeper)
+	}
+}
+
+// reportBadSudoList tells a user whom root may have meant to list. A setuid program without a wrapper would fail
+// without a hint.
+func (n *jobNetwork) reportBadSudoList() {
+	list, err := sudolist.Read()
+	if os.Geteuid() == 0 || sudolist.Contains(list, os.Getuid()) {
+		return
+	}
+	if errors.Is(err, sudolist.ErrTooLarge) {
+		n.app.Say("%v, so it lists nobody. As root, shorten it", err)
+	}
+	if err := sudolist.CheckLines(list); err != nil {
+		n.app.Say("%v", err)
 	}
 }
 

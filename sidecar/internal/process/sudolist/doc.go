@@ -5,7 +5,9 @@
 //
 //   - A list counts only if nobody but root can have written it (TestEnter_AllowsSetuidOnlyForAListedUser of the
 //     command forgeyard-enter).
-//   - A line that is no user id lists nobody (TestContains_ReadsOneIDOnALine).
+//   - A line that is no user id lists nobody (TestContains_ReadsOneIDOnALine), and has a message
+//     (TestCheckLines_NamesTheFirstBadLine).
+//   - A file of more than 1 MiB lists nobody (TestRead_RejectsAFileThatIsTooLarge).
 //
 // To test it, as root:
 //

@@ -4,10 +4,12 @@ package sudolist
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,7 +22,13 @@ const Path = "/etc/forgeyard/allow-sudo"
 // ErrUntrusted says that somebody other than root could have written the list.
 var ErrUntrusted = errors.New("must belong to root, be writable only by root, and be no symbolic link")
 
-// IsListed is false if the list is missing, unreadable or untrusted.
+// maxBytes is far more than a list of all users of a machine needs.
+const maxBytes = 1 << 20
+
+// ErrTooLarge says that the list was not read.
+var ErrTooLarge = errors.New("must have at most 1 MiB")
+
+// IsListed is false if Read fails.
 func IsListed(uid int) bool {
 	text, err := Read()
 	return err == nil && Contains(text, uid)
@@ -28,13 +36,29 @@ func IsListed(uid int) bool {
 
 // Contains reports whether the text of a list has a line for uid.
 func Contains(text string, uid int) bool {
-	for line := range strings.Lines(text) {
-		id, _, _ := strings.Cut(line, "#")
-		if strings.TrimSpace(id) == strconv.Itoa(uid) {
-			return true
+	return slices.Contains(listEntries(text), strconv.Itoa(uid))
+}
+
+// CheckLines names the first line that is neither a user id nor a comment. The other lines still count.
+func CheckLines(text string) error {
+	for i, entry := range listEntries(text) {
+		id, _ := strconv.ParseUint(entry, 10, 32) // after an error the texts differ
+		if entry != "" && entry != strconv.FormatUint(id, 10) {
+			return fmt.Errorf("%s:%d: %.40q is not a user id, so this line lists nobody. "+
+				"As root, write one number on each line, as `id -u USER` prints it", Path, i+1, entry)
 		}
 	}
-	return false
+	return nil
+}
+
+// listEntries returns each line without its comment and spaces. Package textfile is too large for forgeyard-enter.
+func listEntries(text string) (entries []string) {
+	const byteOrderMark = "\ufeff"
+	for line := range strings.Lines(strings.TrimPrefix(text, byteOrderMark)) {
+		entry, _, _ := strings.Cut(line, "#")
+		entries = append(entries, strings.TrimSpace(entry))
+	}
+	return entries
 }
 
 // Read returns the text of the list. Its error is an *fs.PathError that names the file or its folder.
@@ -50,7 +74,10 @@ func Read() (string, error) {
 	}
 	file := os.NewFile(uintptr(descriptor), Path)
 	defer file.Close()
-	text, err := io.ReadAll(file)
+	text, err := io.ReadAll(io.LimitReader(file, maxBytes+1))
+	if len(text) > maxBytes {
+		return "", &fs.PathError{Op: "read", Path: Path, Err: ErrTooLarge}
+	}
 	return string(text), err
 }
 

@@ -30,6 +30,8 @@ func findSudoObstacle(whyNoEntrance error) string {
 	}
 	list, err := sudolist.Read()
 	switch {
+	case errors.Is(err, sudolist.ErrTooLarge):
+		return fmt.Sprintf("%s lists nobody: %v. As root, shorten it", sudolist.Path, err)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return fmt.Sprintf("%s lists nobody: %v. Give the file and its folder to root, with the modes 644 and 755", sudolist.Path, err)
 	case !sudolist.Contains(list, os.Getuid()):
