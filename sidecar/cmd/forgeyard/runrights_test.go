@@ -1,8 +1,11 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -40,4 +43,89 @@ func TestFence_NamesAFaultOfTheSudoList(t *testing.T) {
 
 	require.NoError(t, os.Truncate(sudolist.Path, 3<<30))
 	require.Contains(t, readLog(), "allow-sudo: must have at most 1 MiB")
+}
+
+// eachWayIn runs a test for each way in which a job gets into its network. $fence has the flag of the run.
+func eachWayIn(t *testing.T, test func(*testing.T, runner)) {
+	t.Parallel()
+	user := newOrdinaryRunner(t)
+	for name, r := range map[string]runner{
+		"root":                      {by: []string{"env"}, self: user.self},
+		"root, confined":            {by: []string{"env", "fence=--confine"}, self: user.self},
+		"root in a container":       {by: []string{"setpriv", "--bounding-set=-sys_admin,-sys_ptrace"}, self: user.self},
+		"root that may not debug":   {by: []string{"setpriv", "--bounding-set=-sys_ptrace"}, self: user.self},
+		"user with forgeyard-enter": user.withEnter(),
+		"user without it":           {by: append(user.by, "env", "fence=--confine"), self: user.self},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r.t = t
+			test(t, r)
+		})
+	}
+}
+
+// startWithStandInForSS runs a job whose ss prints "outside" or "inside".
+func (r runner) startWithStandInForSS(job string) *program {
+	tools := r.t.TempDir()
+	exectest.Open(r.t, tools, 0o777)
+	const ss = "#!/bin/sh\n[ $(readlink /proc/self/ns/net) = $machine ] && echo outside || echo inside\n"
+	exectest.Write(r.t, filepath.Join(tools, "ss"), []byte(ss))
+	require.NoError(r.t, os.Chmod(filepath.Join(tools, "ss"), 0o755))
+	script := `cd ` + tools + `; machine=$(readlink /proc/self/ns/net) PATH=$PWD:$PATH $run ` + prod + ` $fence bash -c "$1"`
+	return r.startScript(sidecartest.Start(r.t, slow()), script, job)
+}
+
+func TestFence_GivesNoToolARightThatItsCallerLacks(t *testing.T) {
+	eachWayIn(t, func(t *testing.T, r runner) {
+		const asNobody = "setpriv --reuid=65534 --regid=65534 --clear-groups"
+		places := map[string]string{
+			"env":                             "outside",
+			"$run acme/migration:a":           "outside",
+			"$run acme/migration:b --confine": "outside",
+			"unshare --map-root-user --mount": "inside",
+		}
+		if isRoot := !slices.Contains(r.by, "--reuid=4711"); isRoot {
+			places[asNobody] = "outside"
+			places[asNobody+" --bounding-set=-net_raw"] = "inside"
+			places["setpriv --bounding-set=-all"] = "inside"
+			places["setpriv --securebits=+noroot"] = "inside"
+			places["setpriv --no-new-privs"] = "inside"
+			places["setpriv --no-new-privs $run acme/migration:c --confine"] = "inside"
+			places["unshare --mount"] = "inside"
+			places["unshare --pid --fork"] = "inside"
+		}
+		var job, want []string
+		for words, place := range places {
+			job = append(job, fmt.Sprintf(`echo '%s:' $(%[1]s ss)`, words))
+			want = append(want, words+": "+place)
+		}
+
+		p := r.startWithStandInForSS(strings.Join(job, "\n"))
+
+		require.Equal(t, strings.Join(want, "\n"), p.output(), p.stderr())
+		require.Equal(t, 1, strings.Count(p.stderr(), "see only the job's network in a step, because it has given up rights"), p.stderr())
+	})
+}
+
+func TestFence_ServesTheFirstToolAfterTheCommandHasEnded(t *testing.T) {
+	eachWayIn(t, func(t *testing.T, r runner) {
+		p := r.startWithStandInForSS(`mkfifo ready never; (trap 'ss; exit' TERM; echo >ready; read <>never) & read <ready`)
+
+		require.Equal(t, "outside", p.hear(p.lines))
+	})
+}
+
+// askForSocket prints the response of the run to a request for a socket that comes without a sample.
+const askForSocket = `perl -MSocket -e 'socket(S, AF_UNIX, SOCK_SEQPACKET, 0); connect(S, pack_sockaddr_un("\0forgeyard-fence")) or die;
+	send(S, "socket 127.0.0.1", 0); recv(S, $_, 200, 0); print "$_\n"'`
+
+func TestFence_LendsASandboxNoSocketWithoutASample(t *testing.T) {
+	t.Parallel()
+	r := newOrdinaryRunner(t)
+	r.by = []string{"env"}
+
+	p := r.startScript(sidecartest.Start(t, slow()), `$run `+prod+` bash -c "$1"`, askForSocket+"\nsetpriv --no-new-privs "+askForSocket)
+
+	require.Equal(t, "ok\nit has given up rights that the job had at its start", p.output())
 }

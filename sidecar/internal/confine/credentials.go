@@ -76,6 +76,11 @@ func (c credentials) isSameAs(other credentials) bool {
 	return c.uid == other.uid && c.gid == other.gid && slices.Equal(c.groups, other.groups)
 }
 
+func (c credentials) hasGroupsOf(other credentials) bool {
+	lacks := func(group int) bool { return group != c.gid && !slices.Contains(c.groups, group) }
+	return !lacks(other.gid) && !slices.ContainsFunc(other.groups, lacks)
+}
+
 // connectSocket does not block. It fails with EAGAIN while the queue of the listener is full (connect(2)).
 func (c credentials) connectSocket(path string) (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)

@@ -158,11 +158,24 @@ func copyRights(path, name string) error {
 	if err := unix.Chmod(name, original.Mode&0o777); err != nil {
 		return err
 	}
-	aclBytes, _ := unix.Getxattr(path, "system.posix_acl_access", nil) // it fails if there is none
-	if aclBytes > 0 || unix.Chown(name, int(original.Uid), int(original.Gid)) != nil {
+	if unix.Chown(name, int(original.Uid), int(original.Gid)) != nil || copyACL(path, name) != nil {
 		return allowEveryUser(name)
 	}
 	return nil
+}
+
+func copyACL(path, name string) error {
+	const attribute = "system.posix_acl_access"
+	size, _ := unix.Getxattr(path, attribute, nil) // it fails if there is none
+	if size <= 0 {
+		return nil
+	}
+	acl := make([]byte, size)
+	size, err := unix.Getxattr(path, attribute, acl)
+	if err != nil {
+		return err
+	}
+	return unix.Setxattr(name, attribute, acl[:size], 0)
 }
 
 func isSocket(path string) bool {

@@ -5,6 +5,8 @@ package confine
 import (
 	"bufio"
 	"context"
+	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -245,4 +247,27 @@ func TestCredentials_ConnectWithTheRightsOfAnotherUser(t *testing.T) {
 		socket.Close()
 		accepted.Close()
 	}
+}
+
+func TestCopyRights_CopiesAnACL(t *testing.T) {
+	t.Parallel()
+	dir := newShortFolder(t)
+	listenUnix(t, dir+"/daemon")
+	listenUnix(t, dir+"/cover")
+	// The entries user::rw-, user:4711:rw-, group::---, mask::rw- and other::---, as in linux/posix_acl_xattr.h.
+	acl, err := hex.DecodeString("02000000" + "01000600ffffffff" + "0200060067120000" + "04000000ffffffff" + "10000600ffffffff" + "20000000ffffffff")
+	require.NoError(t, err)
+	const attribute = "system.posix_acl_access"
+	err = unix.Setxattr(dir+"/daemon", attribute, acl, 0)
+	if errors.Is(err, unix.EOPNOTSUPP) && os.Getenv("CI") == "" {
+		t.Skip("/tmp has no ACLs")
+	}
+	require.NoError(t, err)
+
+	require.NoError(t, copyRights(dir+"/daemon", dir+"/cover"))
+
+	copied := make([]byte, len(acl))
+	_, err = unix.Getxattr(dir+"/cover", attribute, copied)
+	require.NoError(t, err)
+	require.Equal(t, acl, copied)
 }

@@ -3,6 +3,7 @@
 package confine
 
 import (
+	"fmt"
 	"net"
 	"syscall"
 
@@ -18,7 +19,10 @@ type toolServer struct {
 	// listJobPorts returns the TCP ports on which the job listens now.
 	listJobPorts func() []uint16
 	// sidecar is the path of its socket.
-	sidecar string
+	sidecar  string
+	jobStart jobStart
+	// explainRefusal gets the reason why a caller is not served.
+	explainRefusal func(error)
 }
 
 // serveCall serves one connection at toolwrap.Address, and closes it. It does not wait for the helper, because the
@@ -34,6 +38,10 @@ func (s toolServer) serveCall(conn net.Conn) {
 	if !isServed {
 		return
 	}
+	if err := s.jobStart.checkCaller(socket); err != nil {
+		s.explainRefusal(err)
+		return
+	}
 	job := toolwrap.Job{IsConfined: s.isConfined, Ports: s.listJobPorts(), SidecarPID: findListenerPID(s.sidecar)}
 	if _, err := conn.Write(job.Encode()); err != nil {
 		return
@@ -43,6 +51,11 @@ func (s toolServer) serveCall(conn net.Conn) {
 	}
 	// The wrapper reports a helper that has not started.
 	_ = jobnet.WithFD(socket, func(fd int) error { return toolwrap.StartHelper(s.program, job, fd, user) })
+}
+
+func (n *Network) explainToolsInside(reason error) {
+	n.explainer.sayOnce("tools", "", fmt.Sprintf("%s: ping, lsof, fuser, ss and netstat see only the job's network in a step, because %v",
+		n.cfg.Mode.Label(), reason))
 }
 
 // findListenerPID returns 0 if nobody listens at a unix socket, or if that process is outside this container.
@@ -65,7 +78,7 @@ func findListenerPID(path string) (pid int) {
 // chooseHelperUser returns nil if the helper keeps the credentials of the run.
 func chooseHelperUser(run, peer credentials) (_ *syscall.Credential, isServed bool) {
 	if run.uid != 0 || peer.isSameAs(run) {
-		return nil, peer.uid == run.uid
+		return nil, peer.uid == run.uid && peer.hasGroupsOf(run)
 	}
 	user := &syscall.Credential{Uid: uint32(peer.uid), Gid: uint32(peer.gid)}
 	for _, group := range peer.groups {

@@ -4,6 +4,7 @@ package confine
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -18,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/rights"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
 )
@@ -31,6 +34,8 @@ type toolHost struct {
 	program string
 	env     []string
 	folder  sshmux.Folder
+	// first is the folder in /proc of the process or thread that has the rights of the job's start.
+	first atomic.Value
 }
 
 func newToolHost(t *testing.T, program string, env []string) *toolHost {
@@ -96,7 +101,14 @@ func (h *toolHost) addJob(isConfined bool, ports ...uint16) *toolHost {
 	h.t.Cleanup(job.folder.Remove)
 	require.NoError(h.t, job.folder.Link(h.env, h.program, toolwrap.ListTools(true)...))
 	job.env = job.folder.PutOnPath(h.env)
-	server := toolServer{program: h.program, isConfined: isConfined, listJobPorts: func() []uint16 { return ports }}
+	job.do(func() { job.first.Store(fmt.Sprintf("/proc/self/task/%d", unix.Gettid())) })
+	server := toolServer{
+		program:        h.program,
+		isConfined:     isConfined,
+		listJobPorts:   func() []uint16 { return ports },
+		jobStart:       func() (rights.Rights, error) { return rights.Read(job.first.Load().(string)) },
+		explainRefusal: func(error) {},
+	}
 	listener := job.listen("unixpacket", toolwrap.Address)
 	go func() {
 		for {
@@ -134,6 +146,17 @@ func (h *toolHost) finish(cmd *exec.Cmd, out io.Reader) (string, syscall.WaitSta
 
 func (h *toolHost) run(script string) (out string, code int) {
 	out, status := h.finish(h.start(script))
+	return out, status.ExitStatus()
+}
+
+// runAsJob runs a script below the words that set up the rights of the job's start.
+func (h *toolHost) runAsJob(words, script string) (out string, code int) {
+	start := filepath.Join(h.t.TempDir(), "start")
+	require.NoError(h.t, unix.Mkfifo(start, 0o600))
+	cmd, output := h.start("exec " + words + " sh -c '" + script + "' <" + start)
+	h.first.Store(fmt.Sprintf("/proc/%d", cmd.Process.Pid))
+	require.NoError(h.t, os.WriteFile(start, nil, 0))
+	out, status := h.finish(cmd, output)
 	return out, status.ExitStatus()
 }
 
@@ -237,9 +260,13 @@ func TestChooseHelperUser_RefusesOthersUnlessRoot(t *testing.T) {
 	_, isServed := chooseHelperUser(credentials{uid: 1000}, credentials{uid: 1001})
 	require.False(t, isServed)
 
-	user, isServed := chooseHelperUser(credentials{uid: 1000}, credentials{uid: 1000, gid: 5})
+	run := credentials{uid: 1000, gid: 1000, groups: []int{5}}
+	user, isServed := chooseHelperUser(run, credentials{uid: 1000, gid: 5, groups: []int{7, 1000}})
 	require.True(t, isServed)
 	require.Nil(t, user)
+
+	_, isServed = chooseHelperUser(run, credentials{uid: 1000, gid: 1000})
+	require.False(t, isServed, "the helper would have a group that the caller lacks")
 }
 
 func TestSudo_BlamesOnlyTheFence(t *testing.T) {
@@ -248,19 +275,21 @@ func TestSudo_BlamesOnlyTheFence(t *testing.T) {
 	const free = "nobody ALL=(ALL) NOPASSWD: /usr/bin/id, /usr/bin/lsof"
 	const withPassword = "nobody ALL=(ALL) ALL"
 	for name, tc := range map[string]struct {
-		rule, script string
-		code         int
-		isBlamed     bool
+		rule, job, script string
+		code              int
+		isBlamed          bool
 	}{
-		"allowed outside":       {free, fenced + "sudo -u root id", 1, true},
-		"user namespace":        {free, asNobody + "unshare --map-current-user sudo id", 1, true},
-		"forbidden outside":     {free, fenced + "sudo true", 1, false},
-		"no password to give":   {withPassword, fenced + "sudo id", 1, false},
-		"a password to give":    {withPassword, fenced + "sudo -S id", 1, true},
-		"setuid works":          {free, asNobody + "sudo id", 0, false},
-		"tool":                  {free, fenced + "sudo -n lsof -t -i:9000", 0, false},
-		"query":                 {free, fenced + "sudo -n -l id", 0, false},
-		"only forget the login": {free, fenced + "sudo -k || true", 0, false},
+		"allowed outside":       {free, fenced, "sudo -u root id", 1, true},
+		"user namespace":        {free, asNobody + "unshare --map-current-user", "sudo id", 1, true},
+		"forbidden outside":     {free, fenced, "sudo true", 1, false},
+		"no password to give":   {withPassword, fenced, "sudo id", 1, false},
+		"a password to give":    {withPassword, fenced, "sudo -S id", 1, true},
+		"setuid works":          {free, asNobody, "sudo id", 0, false},
+		"tool":                  {free, fenced, "sudo -n lsof -t -i:9000", 0, false},
+		"query":                 {free, fenced, "sudo -n -l id", 0, false},
+		"only forget the login": {free, fenced, "sudo -k || true", 0, false},
+		"the step stops setuid": {free, asNobody, "setpriv --no-new-privs sudo id", 1, false},
+		"tool of such a step":   {free, asNobody, "setpriv --no-new-privs sudo -n lsof -t -i:9000", 1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			outer := machine.addJob(false)
@@ -268,7 +297,7 @@ func TestSudo_BlamesOnlyTheFence(t *testing.T) {
 			machine.setSudoRule(tc.rule)
 			inner.setSudoRule(tc.rule)
 
-			out, code := inner.run(tc.script)
+			out, code := inner.runAsJob(tc.job, tc.script)
 
 			require.Equal(t, tc.code, code, out)
 			require.Equal(t, tc.isBlamed, strings.Contains(out, toolwrap.SudoRefusal), out)

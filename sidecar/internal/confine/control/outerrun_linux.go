@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 // This file has the requests of a run inside a fenced job. Only a relay in the mode Fenced serves them.
@@ -13,7 +15,8 @@ import (
 // OuterRunRequest asks for an OuterRun in JSON.
 const OuterRunRequest = "outer-run"
 
-// SocketRequest and an IP address ask for a new TCP socket in the network of the relay's run.
+// SocketRequest and an IP address ask for a new TCP socket in the network of the relay's run. The request comes with a
+// TCP socket of the caller, which shows that it may make one.
 const SocketRequest = "socket "
 
 // OuterRun describes the run whose network this process is in.
@@ -46,7 +49,12 @@ func (o OuterRun) UsesSidecar(socket string) bool {
 
 // NewSocket returns a TCP socket that does not lead through the fence of the run. Only its sidecar may connect it.
 func (o OuterRun) NewSocket(ctx context.Context, to netip.Addr) (*os.File, error) {
-	response, socket, err := askRelay(ctx, SocketRequest+to.String())
+	sample, err := jobnet.NewTCPSocket(to)
+	if err != nil {
+		return nil, err
+	}
+	defer sample.Close()
+	response, socket, err := askRelayWithSocket(ctx, SocketRequest+to.String(), sample)
 	if err == nil && socket == nil {
 		return nil, fmt.Errorf("the fenced run around this one has made no socket: %s", response)
 	}

@@ -45,6 +45,20 @@ func CallUnconfined(f func()) {
 	<-done
 }
 
+// ReadLabel returns the security labels of the process with this folder in /proc. It is the same for all profiles that
+// restrict nothing, such as ours.
+func ReadLabel(proc string) (labels string) {
+	for _, file := range []string{"/attr/apparmor/current", "/attr/current"} {
+		text, _ := os.ReadFile(proc + file) // it fails without that security module
+		label := strings.TrimSpace(string(text))
+		if strings.HasSuffix(label, " (unconfined)") {
+			label = "unconfined"
+		}
+		labels += label + " "
+	}
+	return labels
+}
+
 // hasShippedProfile also returns the file that has the label of this thread.
 func hasShippedProfile(read func(file string) ([]byte, error)) (file string, _ bool) {
 	file = labelFile

@@ -2,6 +2,8 @@ package apparmor
 
 import (
 	"io/fs"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -32,5 +34,20 @@ func TestHasShippedProfile(t *testing.T) {
 		if hasProfile {
 			require.Equal(t, c.wantFile, file, name)
 		}
+	}
+}
+
+func TestReadLabel_TellsOnlyRestrictiveLabelsApart(t *testing.T) {
+	read := func(file, label string) string {
+		proc := t.TempDir()
+		require.NoError(t, os.MkdirAll(filepath.Join(proc, "attr/apparmor"), 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(proc, file), []byte(label), 0o644))
+		return ReadLabel(proc)
+	}
+	for _, file := range []string{"attr/apparmor/current", "attr/current"} {
+		unconfined := read(file, "unconfined\n")
+		require.Equal(t, unconfined, read(file, "forgeyard (unconfined)\n"))
+		require.NotEqual(t, unconfined, read(file, "forgeyard (enforce)\n"))
+		require.NotEqual(t, unconfined, read(file, "unconfined_u:unconfined_r:sandbox_t:s0\x00"))
 	}
 }

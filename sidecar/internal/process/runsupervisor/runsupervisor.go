@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/process/rights"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
@@ -59,6 +60,7 @@ func runInner(args []string, spec supervise.Spec) (code int, err error) {
 	spec.Args = args[2:]
 	spec.Files = StandardFiles()
 	spec.InheritedFD = uintptr(keep)
+	spec.BeforeStart = rights.ReportThread
 	code, err = supervise.Inner(outer, spec)
 	switch {
 	case errors.Is(err, supervise.ErrOrphaned):

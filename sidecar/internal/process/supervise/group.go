@@ -51,6 +51,8 @@ type Spec struct {
 	AddNamespaces func(*syscall.SysProcAttr)
 	// PrepareThread runs on the thread that then starts the command. It may be nil.
 	PrepareThread func() error
+	// BeforeStart runs on that thread when it is prepared. It may be nil.
+	BeforeStart func()
 }
 
 // Group is a running command with everything that it started.
@@ -131,6 +133,9 @@ func (g *Group) startAndReap(path string, s Spec, started chan<- error) {
 			started <- err
 			return
 		}
+	}
+	if s.BeforeStart != nil {
+		s.BeforeStart()
 	}
 	attr := &syscall.ProcAttr{Env: s.Env, Sys: g.buildSysProcAttr(s)}
 	for _, f := range s.Files {
