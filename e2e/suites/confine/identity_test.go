@@ -39,5 +39,5 @@ func TestIdentity(t *testing.T) {
 		deployRow("migrate_through_tunnel", "migrated"),
 	})
 	job, _ := m.runScript(t, slices.Concat(listed.wrapper, m.runCommand()), "ssh -G -S /srv/jobs/shared web1 | grep controlpath")
-	require.Contains(t, job.output, "/forgeyard-ssh-", "ssh shares no connection with other jobs")
+	require.Contains(t, job.output, "forgeyard-ssh-", "ssh shares no connection with other jobs")
 }

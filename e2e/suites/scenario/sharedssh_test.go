@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -65,9 +64,11 @@ func TestConfineSharesNoSSHConnection(t *testing.T) {
 			m.startSSHServer()
 			m.startDaemon("forgeyard-authority dev --data-dir /mnt/a")
 			m.startDaemon("forgeyard-sidecar dev --authority /mnt/a -c ssh.yaml")
-			const run = "env TMPDIR=/mnt forgeyard run --confine --scope acme/environment:prod --wait 1m --kill-grace 20s -- "
+			const run = "forgeyard run --confine --scope acme/environment:prod --wait 1m --kill-grace 20s -- "
 
-			_, log := m.run(run + `sh -ec 'trap "" TERM; ssh web1.shop.test true; test ! -e /mnt/master-web1.shop.test'`)
+			folder, log := m.run(run + `sh -ec 'trap "" TERM; ssh web1.shop.test true; test ! -e /mnt/master-web1.shop.test; echo ${PATH%%:*}'`)
+			require.Contains(t, folder, "forgeyard-ssh-")
+			require.NoDirExists(t, strings.TrimSpace(folder))
 			require.NotContains(t, log, "KILL", "an idle master is asked to end")
 
 			_, log = m.run(run + "forgeyard run --scope acme/environment:inner -- ssh web1.shop.test true")
@@ -84,9 +85,6 @@ func TestConfineSharesNoSSHConnection(t *testing.T) {
 			require.NotContains(t, log, "--confine")
 
 			require.Equal(t, slices.Repeat([]string{"web"}, 6), m.listSucceededProviders(), "that of the nested run counts under both leases")
-			left, err := filepath.Glob("/mnt/forgeyard-ssh-*")
-			require.NoError(t, err)
-			require.Empty(t, left)
 		})
 	}
 }

@@ -69,7 +69,7 @@ type commandLine struct {
 const documented = `^(no_proxy|NO_PROXY|ANSIBLE_SSH_CONTROL_PATH_DIR|FORGEYARD_(SCOPE|LEASE|EPOCH|HOLD_KEY|SLOTS|FENCE|LINEAGE|JOB_ID|SOCKET|DEADLINE_IN_MS|RESULT|(URL|ADDR)_\w+|EFFECT(_TOKEN|_SCOPE|_EPOCH)?))=`
 
 // withoutSSHFolder removes the entry that the manual names for a confined job.
-const withoutSSHFolder = `sed -E 's|^PATH=[^:]*/forgeyard-ssh-[0-9a-f]+:|PATH=|'`
+const withoutSSHFolder = `sed -E 's|^PATH=[^:]*/\.?forgeyard-ssh-[0-9a-f]+:|PATH=|'`
 
 // signalled sends a signal to the wrapper when its command is ready, and waits for the end.
 const signalled = `signalled() { s=$1; shift; mkfifo ready.$$; "$@" 3>ready.$$ & read -r _ <ready.$$; kill -$s $!; wait $!; }; `

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -128,4 +129,39 @@ func TestFence_LendsASandboxNoSocketWithoutASample(t *testing.T) {
 	p := r.startScript(sidecartest.Start(t, slow()), `$run `+prod+` bash -c "$1"`, askForSocket+"\nsetpriv --no-new-privs "+askForSocket)
 
 	require.Equal(t, "ok\nit has given up rights that the job had at its start", p.output())
+}
+
+func TestRun_GivesAJobNoPathThatAnotherUserCanCreateLater(t *testing.T) {
+	eachWayIn(t, func(t *testing.T, r runner) {
+		const script = `$run ` + prod + ` $fence bash -c 'echo ${PATH%%:*}; echo $ANSIBLE_SSH_CONTROL_PATH_DIR'
+			$run ` + prod + ` --lock-only printenv ANSIBLE_SSH_CONTROL_PATH_DIR
+			$self once --operation acme/release.publish --subject shop --key 1 printenv FORGEYARD_RESULT`
+		paths := strings.Fields(r.startScript(sidecartest.Start(t, slow()), "unset HOME; "+script, "").output())
+
+		require.Len(t, paths, 4)
+		for _, path := range paths {
+			require.Contains(t, path, "forgeyard-")
+			require.NoDirExists(t, path)
+			out, err := exec.Command("setpriv", "--reuid=4713", "--regid=4713", "--clear-groups", "mkdir", "-p", path).CombinedOutput()
+			require.Error(t, err, path)
+			require.Contains(t, string(out), "mkdir")
+		}
+	})
+}
+
+func TestRun_RemovesTheFolderOfAKilledRun(t *testing.T) {
+	t.Parallel()
+	r := newOrdinaryRunner(t).withEnter()
+	r.by = []string{"setpriv", "--reuid=4714", "--regid=4714", "--clear-groups"} // no other test has folders of this user
+	s := sidecartest.Start(t, slow())
+	killed := r.startScript(s, `exec $run `+prod+` bash -c "$1"`, `echo ${PATH%%:*}; exec sleep 1000`)
+	folder := killed.hear(killed.lines)
+	r.startScript(s, `$run acme/migration:a true`, "").output()
+	require.DirExists(t, folder)
+
+	require.NoError(t, killed.cmd.Process.Kill())
+	killed.end()
+	r.startScript(s, `$run acme/migration:a true`, "").output()
+
+	require.NoDirExists(t, folder)
 }

@@ -12,8 +12,6 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 )
 
 var errNoTemporaryFolder = errors.New("no temporary folder")
@@ -104,8 +102,10 @@ func (m mounter) coverWithNew(path string, create func(name string) error) error
 	return m.coverFile(path, own)
 }
 
+// makeTemporaryFolder tries /tmp first, because the path of a socket must be short. A read-only container has only
+// /dev/shm.
 func makeTemporaryFolder() (dir string, err error) {
-	for _, parent := range sshmux.ListTemporaryFolders() {
+	for _, parent := range []string{"/tmp", os.TempDir(), "/dev/shm"} {
 		dir, err = os.MkdirTemp(parent, "forgeyard-")
 		if err == nil {
 			return dir, nil

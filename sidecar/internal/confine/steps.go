@@ -42,7 +42,7 @@ func describeFailure(err error) string {
 	return fmt.Sprintf("%v. %s", err, readMachine().adviseOnStep(err))
 }
 
-// CheckSSHWrapper takes the error of sshmux.Folder.LinkClients, the one step that runs outside the namespace. It
+// CheckSSHWrapper takes the error of sshmux.MakeFolder, the one step that runs outside the namespace. It
 // may return a RefusedError.
 func (n *Network) CheckSSHWrapper(err error) error {
 	return checkSSHWrapper(err, n.plan.ExpectsNetwork, n.reportGap)

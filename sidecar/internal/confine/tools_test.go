@@ -97,9 +97,10 @@ func (h *toolHost) listen(network, address string) net.Listener {
 // addJob returns a job whose run is on h, and says that the job listens on ports.
 func (h *toolHost) addJob(isConfined bool, ports ...uint16) *toolHost {
 	job := newToolHost(h.t, h.program, nil)
-	job.folder = sshmux.NewFolder()
+	var err error
+	job.folder, err = sshmux.MakeFolder(h.env, h.program, toolwrap.ListTools(true)...)
+	require.NoError(h.t, err)
 	h.t.Cleanup(job.folder.Remove)
-	require.NoError(h.t, job.folder.Link(h.env, h.program, toolwrap.ListTools(true)...))
 	job.env = job.folder.PutOnPath(h.env)
 	job.do(func() { job.first.Store(fmt.Sprintf("/proc/self/task/%d", unix.Gettid())) })
 	server := toolServer{

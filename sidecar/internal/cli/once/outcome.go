@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"unicode/utf8"
 
@@ -17,21 +18,25 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/privatedir"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 // resultVariable names the file into which the command writes its result.
 const resultVariable = cli.OwnPrefix + "RESULT"
 
+const resultFolder = privatedir.Kind("forgeyard-out-")
+
 // resultFile is the file that resultVariable names.
 type resultFile struct{ path string }
 
 func newResultFile() (resultFile, error) {
-	f, err := os.CreateTemp("", "forgeyard-result-*")
+	const name = "result"
+	dir, err := resultFolder.Make(func(dir string) error { return os.WriteFile(filepath.Join(dir, name), nil, 0o600) })
 	if err != nil {
 		return resultFile{}, fmt.Errorf("make a file for the result: %w", err)
 	}
-	return resultFile{path: f.Name()}, f.Close()
+	return resultFile{path: filepath.Join(dir, name)}, nil
 }
 
 // readLastLine returns the last line that is not blank, truncated as other callers will get it.
@@ -48,7 +53,7 @@ func (r resultFile) readLastLine() (ref string, whole bool) {
 	return idempotency.RefOf(last), utf8.RuneCountInString(last) <= idempotency.MaxRef
 }
 
-func (r resultFile) remove() { _ = os.Remove(r.path) } // the command may have done it
+func (r resultFile) remove() { _ = os.RemoveAll(filepath.Dir(r.path)) } // else a later command does it
 
 // classifyExit returns the outcome for retries of the request. They never run it again by
 // themselves, so an error can count as a failure: unlike that of an effect, it does not claim that

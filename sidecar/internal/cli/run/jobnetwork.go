@@ -112,20 +112,17 @@ func (n *jobNetwork) closeNetworkAndSSH() {
 	n.closePrepared()
 }
 
-// linkWrappers does nothing the second time.
+// linkWrappers does nothing once the run has a folder.
 func (n *jobNetwork) linkWrappers(mode control.Mode) {
 	if n.sshFolder != "" {
 		return
 	}
-	n.sshFolder = sshmux.NewFolder()
 	if mode == control.Outside {
+		n.sshFolder = sshmux.ChooseFolder()
 		return
 	}
-	program := wrap.FindSupervisor().File()
-	n.wrapperErr = n.sshFolder.LinkClients(n.app.Environ, program)
-	if n.wrapperErr == nil {
-		n.wrapperErr = n.sshFolder.Link(n.app.Environ, program, toolwrap.ListTools(mode == control.Fenced)...)
-	}
+	tools := toolwrap.ListTools(mode == control.Fenced)
+	n.sshFolder, n.wrapperErr = sshmux.MakeFolder(n.app.Environ, wrap.FindSupervisor().File(), tools...)
 }
 
 // checkLosesNothing refuses the default fence where it would change the results of a script.

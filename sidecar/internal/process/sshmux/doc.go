@@ -6,7 +6,7 @@
 // PATH. They lead to a program of ours, which asks ssh for the control path that it would use, replaces that
 // path by one in the folder, and becomes the real client. Before that it asks the run for a copy of each
 // configuration file whose owner the job's user namespace hides. The links and the marker file of package
-// toolwrap are in the same folder.
+// toolwrap are in the same folder. Package privatedir chooses its place.
 //
 // # Guarantees
 //
@@ -21,5 +21,5 @@
 // Anything for a client that is called by its full path. Package confine hides the masters that run at the
 // start of the job from those too.
 //
-// That the folder is removed if the run is killed. It then stays in the temporary folder, and nothing listens there.
+// That a folder which Ansible has made is removed if the run is killed. Nothing listens there.
 package sshmux

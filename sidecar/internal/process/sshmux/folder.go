@@ -1,8 +1,6 @@
 package sshmux
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,14 +8,16 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/privatedir"
 )
 
 const (
-	folderPrefix = "forgeyard-ssh-"
-	// maxTempDirLength leaves room for our names and the suffix of ssh in the 107 bytes of a socket's address.
-	maxTempDirLength = 32
-	ansibleVariable  = "ANSIBLE_SSH_CONTROL_PATH_DIR"
-	// checkedLink leads to the ssh that LinkClients has found to be that of OpenSSH.
+	folderKind = privatedir.Kind("forgeyard-ssh-")
+	// maxHomeLength leaves room for our names and the suffix of ssh in the 107 bytes of a socket's address.
+	maxHomeLength   = 32
+	ansibleVariable = "ANSIBLE_SSH_CONTROL_PATH_DIR"
+	// checkedLink leads to the ssh that MakeFolder has found to be that of OpenSSH.
 	checkedLink = ".openssh"
 	// usersFolder has a folder for each other user as whom a job of root runs ssh.
 	usersFolder = "u"
@@ -26,26 +26,8 @@ const (
 // Folder is the path of the folder with the control sockets of one run. The empty one is none.
 type Folder string
 
-// ListTemporaryFolders returns where a run can make sockets. /tmp is first, because the path of a socket must be
-// short. A read-only container has only /dev/shm.
-func ListTemporaryFolders() []string { return []string{"/tmp", os.TempDir(), "/dev/shm"} }
-
-// suitsControlPath reports whether ssh can make its control sockets below a folder.
-func suitsControlPath(dir string) bool {
-	isPlain := filepath.IsAbs(dir) && !strings.ContainsAny(dir, ":% \"'$")
-	return isPlain && len(dir) <= maxTempDirLength && isWritable(dir)
-}
-
-// NewFolder chooses a path that nobody can guess, in $TMPDIR if that suits. The folder is made only when it is needed.
-func NewFolder() Folder {
-	parent := os.TempDir()
-	for _, next := range ListTemporaryFolders() {
-		if !suitsControlPath(parent) {
-			parent = next
-		}
-	}
-	return Folder(filepath.Join(parent, fmt.Sprintf("%s%016x", folderPrefix, rand.Uint64()))) // the runtime seeds it from the kernel
-}
+// ChooseFolder is for a job without links. Ansible makes the folder if it needs it.
+func ChooseFolder() Folder { return Folder(folderKind.Choose()) }
 
 // AddAnsibleVariable makes Ansible, which shares connections by default, use the folder. Ansible makes it
 // by itself. A value that is there already stays, unless it is that of a run around this one.
@@ -59,7 +41,7 @@ func (f Folder) AddAnsibleVariable(env []string) []string {
 	switch {
 	case f.findFolderInHome() != "":
 		return append(slices.Clip(env), ansibleVariable+"="+f.joinHome("~"))
-	case isWritable(filepath.Dir(string(f))):
+	case f != "":
 		return append(slices.Clip(env), ansibleVariable+"="+string(f))
 	}
 	return env
@@ -72,7 +54,7 @@ func (f Folder) findFolderInHome() string {
 	if f == "" || os.Geteuid() != 0 {
 		return ""
 	}
-	if !filepath.IsAbs(home) || len(home) > maxTempDirLength || !isWritable(home) {
+	if !filepath.IsAbs(home) || len(home) > maxHomeLength || !isWritable(home) {
 		return ""
 	}
 	return f.joinHome(home)
@@ -90,21 +72,6 @@ func (f Folder) listFolders() []string {
 	return []string{string(f)}
 }
 
-// create lets all users follow the links of a job of root, because that can go on as another user. None of
-// them can add a program to the folder, which is on PATH.
-func (f Folder) create() error {
-	if f.exists() {
-		return nil
-	}
-	if os.Geteuid() != 0 {
-		return makeFolder(string(f), 0o700)
-	}
-	if err := makeFolder(string(f), 0o711); err != nil {
-		return err
-	}
-	return makeFolder(filepath.Join(string(f), usersFolder), os.ModeSticky|0o733)
-}
-
 func (f Folder) exists() bool { return unix.Access(string(f), unix.F_OK) == nil }
 
 // makeFolder gives it the mode, whatever the umask is.
@@ -113,6 +80,24 @@ func makeFolder(path string, mode os.FileMode) error {
 		return err
 	}
 	return os.Chmod(path, mode)
+}
+
+// prepareForSockets fails on a file system without sockets, as a home can have. The other users of a job of root get a
+// place for theirs, but none of them can add a program to the folder, which is on PATH.
+func (f Folder) prepareForSockets() error {
+	if os.Geteuid() == 0 {
+		return makeFolder(filepath.Join(string(f), usersFolder), os.ModeSticky|0o733)
+	}
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	path := filepath.Join(string(f), ".socket")
+	if err := unix.Bind(fd, &unix.SockaddrUnix{Name: path}); err != nil {
+		return &os.PathError{Op: "bind", Path: path, Err: err}
+	}
+	return os.Remove(path)
 }
 
 // findSocketFolder returns a folder that only this user can write to, or "".

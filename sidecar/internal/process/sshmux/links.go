@@ -7,36 +7,37 @@ import (
 	"strings"
 )
 
-// Link adds a link to program for each name that is installed on the PATH of env. It makes the folder for the
-// first link.
-func (f Folder) Link(env []string, program string, names ...string) error {
-	folders := slices.DeleteFunc(readPath(env), isFolderOfRun)
-	installed := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return findProgram(folders, name) == "" })
-	if len(installed) == 0 {
-		return nil
+// MakeFolder makes a folder with links to program, for the tools and the clients of OpenSSH that are installed on the
+// PATH of env. program must call ExecIfWrapper. Without a link, it does as ChooseFolder.
+func MakeFolder(env []string, program string, tools ...string) (Folder, error) {
+	links := listLinks(slices.DeleteFunc(readPath(env), isFolderOfRun), program, tools)
+	if len(links) == 0 {
+		return ChooseFolder(), nil
 	}
-	if err := f.create(); err != nil {
-		return err
-	}
-	for _, name := range installed {
-		if err := os.Symlink(program, filepath.Join(string(f), name)); err != nil {
-			return err
+	dir, err := folderKind.Make(func(dir string) error {
+		for name, target := range links {
+			if err := os.Symlink(target, filepath.Join(dir, name)); err != nil {
+				return err
+			}
 		}
-	}
-	return nil
+		return Folder(dir).prepareForSockets()
+	})
+	return Folder(dir), err
 }
 
-// LinkClients links the clients of OpenSSH to program, which must call ExecIfWrapper. A client that is not
-// installed gets no link, and none does if ssh is another program.
-func (f Folder) LinkClients(env []string, program string) error {
-	ssh := findProgram(slices.DeleteFunc(readPath(env), isFolderOfRun), "ssh")
-	if !isOpenSSH(ssh) { // a script that starts the next ssh on PATH would start our link again
-		return nil
+// listLinks returns the target of each link by its name.
+func listLinks(path []string, program string, names []string) map[string]string {
+	links := map[string]string{}
+	if ssh := findProgram(path, "ssh"); isOpenSSH(ssh) { // a script that starts the next ssh on PATH would start our link again
+		links[checkedLink] = ssh
+		names = slices.Concat(names, listClients())
 	}
-	if err := f.Link(env, program, listClients()...); err != nil {
-		return err
+	for _, name := range names {
+		if findProgram(path, name) != "" {
+			links[name] = program
+		}
 	}
-	return os.Symlink(ssh, filepath.Join(string(f), checkedLink))
+	return links
 }
 
 // PutOnPath returns env with the folder first on PATH, if it has links. Call it before the job starts: until then,

@@ -27,10 +27,15 @@ func wrapSSH(t *testing.T) []string {
 	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
-	own := Folder(filepath.Join(t.TempDir(), folderPrefix))
 	env := []string{"PATH=" + filepath.Dir(findSSH(t)) + ":/usr/bin:/bin"}
-	require.NoError(t, own.LinkClients(env, self))
-	return own.PutOnPath(env)
+	return makeTestFolder(t, env, self).PutOnPath(env)
+}
+
+func makeTestFolder(t *testing.T, env []string, program string, tools ...string) Folder {
+	own, err := MakeFolder(env, program, tools...)
+	require.NoError(t, err)
+	t.Cleanup(own.Remove)
+	return own
 }
 
 func findSSH(t *testing.T) string {
@@ -90,17 +95,24 @@ func TestContainsWord_FindsItOnTheBorderOfTwoParts(t *testing.T) {
 	}
 }
 
-func TestNewFolder_LeavesRoomForTheSockets(t *testing.T) {
-	t.Setenv("TMPDIR", "/var/"+strings.Repeat("long", 20))
+func TestReplaceControlPath_ShortensALongPathInTheFolder(t *testing.T) {
+	ssh := findSSH(t)
+	long := string(folder) + "/" + strings.Repeat("x", maxControlPathLength-len(folder))
 
-	require.Equal(t, "/tmp", filepath.Dir(string(NewFolder())))
-	require.NotEqual(t, NewFolder(), NewFolder())
+	args := folder.replaceControlPath(ssh, []string{"-F", "none", "-S", long, "web1"})
+
+	require.Regexp(t, "^"+string(folder)+"/[0-9a-f]{16}$", queryControlPath(ssh, args))
 }
 
-func TestNewFolder_AvoidsAMissingTMPDIR(t *testing.T) {
-	t.Setenv("TMPDIR", "/nowhere")
+func TestStopMaster_FollowsNoLinkOutOfTheFolder(t *testing.T) {
+	outside, inside := t.TempDir(), t.TempDir()
+	require.NoError(t, syscall.Mknod(outside+"/s", syscall.S_IFSOCK|0o600, 0))
+	require.NoError(t, os.Symlink(outside, inside+"/user"))
+	root, err := os.OpenRoot(inside)
+	require.NoError(t, err)
+	defer root.Close()
 
-	require.Equal(t, "/tmp", filepath.Dir(string(NewFolder())))
+	require.ErrorContains(t, stopMaster(root, "user/s"), "escapes")
 }
 
 func TestAddAnsibleVariable_KeepsTheUsersValue(t *testing.T) {
@@ -109,27 +121,22 @@ func TestAddAnsibleVariable_KeepsTheUsersValue(t *testing.T) {
 
 	require.Equal(t, own, folder.AddAnsibleVariable(own))
 	require.Equal(t, []string{ansibleVariable + "=" + string(folder)}, folder.AddAnsibleVariable(nil))
-	require.Empty(t, Folder("/nowhere/forgeyard-ssh-1").AddAnsibleVariable(nil))
+	require.Empty(t, Folder("").AddAnsibleVariable(nil))
 }
 
-func TestLinkClients_LeavesAScriptFirstOnThePath(t *testing.T) {
+func TestMakeFolder_LeavesAScriptFirstOnThePath(t *testing.T) {
 	scripts := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(scripts, "ssh"), []byte("#!/bin/sh\n"), 0o755))
 	env := []string{"PATH=" + scripts + ":" + filepath.Dir(findSSH(t))}
-	own := Folder(filepath.Join(t.TempDir(), folderPrefix))
 
-	require.NoError(t, own.LinkClients(env, "/bin/false"))
-
-	require.Equal(t, env, own.PutOnPath(env))
+	require.Equal(t, env, makeTestFolder(t, env, "/bin/false").PutOnPath(env))
 }
 
-func TestLinkClients_RemembersOnlyTheProgramThatItHasChecked(t *testing.T) {
+func TestMakeFolder_RemembersOnlyTheProgramThatItHasChecked(t *testing.T) {
 	ssh := findSSH(t)
-	own := Folder(filepath.Join(t.TempDir(), folderPrefix))
 
-	err := own.LinkClients([]string{"PATH=" + filepath.Dir(ssh)}, "/bin/false")
+	own := makeTestFolder(t, []string{"PATH=" + filepath.Dir(ssh)}, "/bin/false")
 
-	require.NoError(t, err)
 	require.True(t, own.hasChecked(ssh))
 	require.False(t, own.hasChecked("/opt/other/ssh"))
 }
@@ -145,25 +152,27 @@ func TestExecIfWrapper_FindsTheClientWithoutAPath(t *testing.T) {
 	require.Contains(t, string(out), "OpenSSH")
 }
 
-func TestLink_AddsOnlyInstalledPrograms(t *testing.T) {
-	own := Folder(filepath.Join(t.TempDir(), folderPrefix))
-	env := []string{"PATH=/usr/bin:/bin"}
+// installCat returns an environment whose only program is cat.
+func installCat(t *testing.T) []string {
+	programs := t.TempDir()
+	require.NoError(t, os.Symlink("/bin/cat", filepath.Join(programs, "cat")))
+	return []string{"PATH=" + programs}
+}
 
-	require.NoError(t, own.Link(env, "/bin/false", "not-installed"))
-	require.Equal(t, env, own.PutOnPath(env))
+func TestMakeFolder_LinksOnlyInstalledPrograms(t *testing.T) {
+	env := installCat(t)
+	require.Equal(t, env, makeTestFolder(t, env, "/bin/false", "not-installed").PutOnPath(env))
 
-	require.NoError(t, own.Link(env, "/bin/false", "sh", "not-installed"))
-	require.NoError(t, own.Link(env, "/bin/false", "cat"))
-	require.Equal(t, []string{"PATH=" + string(own) + ":/usr/bin:/bin"}, own.PutOnPath(env))
-	require.FileExists(t, filepath.Join(string(own), "sh"))
+	own := makeTestFolder(t, env, "/bin/false", "cat", "not-installed")
+
+	require.Equal(t, []string{string(own), readPath(env)[0]}, readPath(own.PutOnPath(env)))
 	require.FileExists(t, filepath.Join(string(own), "cat"))
 	require.NoFileExists(t, filepath.Join(string(own), "not-installed"))
 }
 
 func TestExecIfWrapper_SkipsAFolderWithoutTheClients(t *testing.T) {
 	env := wrapSSH(t)
-	inner := Folder(filepath.Join(t.TempDir(), folderPrefix))
-	require.NoError(t, inner.Link(env, "/bin/false", "cat"))
+	inner := makeTestFolder(t, installCat(t), "/bin/false", "cat")
 	script := exec.Command("/bin/sh", "-c", "ssh -F none -G -S /shared web1")
 	script.Env = inner.PutOnPath(env)
 

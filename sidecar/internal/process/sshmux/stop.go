@@ -2,9 +2,10 @@ package sshmux
 
 import (
 	"encoding/binary"
+	"fmt"
 	"io"
+	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,17 +26,33 @@ const stopTimeout = time.Second
 // processes of the run, so failures are not reported.
 func (f Folder) StopMasters() {
 	for _, dir := range f.listFolders() {
-		_ = filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
-			if err == nil && entry.Type() == os.ModeSocket {
-				_ = stopMaster(path)
-			}
-			return nil
-		})
+		stopMastersIn(dir)
 	}
 }
 
+// stopMastersIn follows no link out of the folder. In a job of root, other users can replace what is in it.
+func stopMastersIn(dir string) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return
+	}
+	defer root.Close()
+	_ = fs.WalkDir(root.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type() == os.ModeSocket {
+			_ = stopMaster(root, name)
+		}
+		return nil
+	})
+}
+
 // stopMaster does without package net, which would slow the start of the small supervisor.
-func stopMaster(path string) error {
+func stopMaster(root *os.Root, name string) error {
+	file, err := root.OpenFile(name, unix.O_PATH, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	path := fmt.Sprintf("/proc/self/fd/%d", file.Fd())
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM, 0)
 	if err != nil {
 		return err

@@ -20,7 +20,7 @@ const exitNotFound = 127
 
 func listClients() []string { return []string{"ssh", "scp", "sftp"} }
 
-// ExecIfWrapper replaces this process by the real client if it was started through a link of LinkClients.
+// ExecIfWrapper replaces this process by the real client if it was started through a link of MakeFolder.
 // Otherwise it returns.
 func ExecIfWrapper(args []string) {
 	if len(args) == 0 || !slices.Contains(listClients(), filepath.Base(args[0])) {
@@ -38,7 +38,7 @@ func execClient(args, path []string) error {
 	if !isFolderOfRun(folder) {
 		i := findLink(path, name)
 		if i < 0 {
-			return fmt.Errorf("PATH lacks the folder %s* of the run", folderPrefix)
+			return fmt.Errorf("PATH lacks the folder %s* of the run", folderKind)
 		}
 		folder = path[i]
 	}
@@ -59,7 +59,7 @@ func execClient(args, path []string) error {
 	return syscall.Exec(client, args, os.Environ())
 }
 
-func isFolderOfRun(dir string) bool { return strings.HasPrefix(filepath.Base(dir), folderPrefix) }
+func isFolderOfRun(dir string) bool { return folderKind.Matches(dir) }
 
 // findProgram returns "" if none of the folders has it.
 func findProgram(folders []string, name string) string {
@@ -113,10 +113,14 @@ func containsWord(file io.ReaderAt, word string) bool {
 	}
 }
 
+// maxControlPathLength leaves room for the suffix of ssh in the 107 bytes of a socket's address.
+const maxControlPathLength = 90
+
 // replaceControlPath returns the arguments of ssh with a control path in the folder, if they lead to one.
 func (f Folder) replaceControlPath(ssh string, args []string) []string {
 	path := queryControlPath(ssh, args)
-	if path == "" || strings.HasPrefix(path, string(f)+"/") {
+	isOfRun := strings.HasPrefix(path, string(f)+"/") && len(path) <= maxControlPathLength
+	if path == "" || isOfRun {
 		return args
 	}
 	if absolute, err := filepath.Abs(path); err == nil {
