@@ -43,6 +43,7 @@ contents:
     file_info: {mode: 0644}
 
 scripts:
+  preinstall: deploy/packages/command/preinstall.sh
   postinstall: deploy/packages/command/postinstall.sh
 
 overrides:

@@ -3,6 +3,7 @@
 set -e
 profile=/etc/apparmor.d/forgeyard
 [ "$1" = remove ] || exit 0
+rm -rf /var/lib/forgeyard-setup # the notes of preinstall.sh
 cmp -s /usr/share/forgeyard/apparmor/forgeyard "$profile" || exit 0
 apparmor_parser --remove "$profile" || true # it may not be loaded
 rm "$profile"

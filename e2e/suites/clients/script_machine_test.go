@@ -108,12 +108,13 @@ func (m *machine) forOrdinaryUser(t *testing.T) *machine {
 
 // installPackage puts the programs into /usr/bin, and sets them up as the package does.
 func (m *machine) installPackage() {
-	script, err := filepath.Abs("../../../deploy/packages/command/postinstall.sh")
+	scripts, err := filepath.Abs("../../../deploy/packages/command")
 	require.NoError(m.t, err)
 	m.runShell(joinLines(
 		`built=$(dirname "$(command -v forgeyard)")`,
+		"sh "+scripts+"/preinstall.sh 1",
 		`install -p "$built/forgeyard" "$built/forgeyard-supervisor" "$built/forgeyard-enter" /usr/bin/`,
-		"sh "+script,
+		"sh "+scripts+"/postinstall.sh 1",
 		"mkdir /srv/installed",
 		"ln -s /usr/bin/forgeyard /srv/installed/",
 	))

@@ -10,12 +10,13 @@
 #   198.51.100.0/24            unreachable
 set -eu
 
+sh ../../../deploy/packages/command/preinstall.sh 1
 for program in forgeyard forgeyard-supervisor forgeyard-authority forgeyard-sidecar; do
     touch "/usr/bin/$program"
     mount --bind "$1/$program" "/usr/bin/$program"
 done
 install "$1/forgeyard-enter" /usr/bin/ # a copy, so that only this machine has its capabilities
-sh ../../../deploy/packages/command/postinstall.sh
+sh ../../../deploy/packages/command/postinstall.sh 1
 
 rm -rf /etc/resolv.conf /etc/hosts /etc/nsswitch.conf /etc/forgeyard /var/lib/forgeyard* /root/.ssh /srv/*
 printf 'nameserver 192.0.2.53\nsearch shop.test\n' >/etc/resolv.conf
