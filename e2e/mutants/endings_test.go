@@ -48,6 +48,7 @@ func endingGuards() []mutant {
 		{"a command that was told to end has not crashed", "sidecar/internal/cli/run/commandrunner.go", " && !end.WasKilled && !end.WasCancelled", "", command + "TestCrash_BlocksNothing"},
 		{"a crash after an engine without a fence blocks", "sidecar/internal/confine/socketcall.go", "c.hasGap.Store(true)", "", command + "TestCrash_BlocksAfter"},
 		{"a nested job does not start without the wrapper of ssh", confineFolder + "steps.go", "checkSSHWrapper(sshErr, providers.HasConnectProvider,", "checkSSHWrapper(sshErr, false,", confineTest + "TestCheckNestedRun_"},
+		{"a tool gets no right that its caller lacks", confineFolder + "callerrights.go", "if !now.Includes(start) {", "if false && !now.Includes(start) {", command + "TestFence_GivesNoTool"},
 		{"a job that cannot be fenced does not start", "sidecar/internal/confine/steps.go", "if s.isRequired {", "if false {", command + "TestConfineRefusesIfASocket"},
 		{"a crash of a job that is not confined blocks", "sidecar/node/releases.go", "if h.ending.Crashed && h.isConfined() && ", "if h.ending.Crashed && ", node + " -run=TestCrash_"},
 		{"a crash after a loss blocks", "sidecar/node/releases.go", " && h.term.State != ownership.Lost {\n\t\tn.work.Crashed", " {\n\t\tn.work.Crashed", node + " -run=TestCrash_"},

@@ -63,6 +63,9 @@
 //   - A job opens the ports of the devices that it holds, and no others
 //     (e2e/suites/devices: TestPorts_ConfinedJobReachesOnlyItsOwnBoards).
 //   - The command keeps its user and gains no capability (TestConfineKeepsTheProcessAsItIs).
+//   - The run starts no tool and copies no file for a process that has given up rights
+//     (TestFence_GivesNoToolARightThatItsCallerLacks, TestServeSSHConfigCopy_RefusesACallerWithFewerRights). It lends a
+//     socket only to one that may make its own (TestNewSocketForCaller_BelongsToTheCaller).
 //   - The command does not start if a socket of a provider or the port of another device stays uncovered. Nor does it
 //     without the gateway, if it may use a connect:// provider (e2e/suites/confine: TestSetUp_AJobIsFencedOrDoesNotStart).
 //   - Check names why a machine allows no namespace, and what to do

@@ -6,6 +6,8 @@
 // The inner supervisor of a fenced or confined job has two further forms. With JoinedCommand, that of root joins
 // the network of a keeper. With ConfinedCommand, it is in a network that it has built itself, and makes sockets there.
 //
+// Just before it starts the command, an inner supervisor reports the rights of the job (package rights).
+//
 // Before a confined run without a keeper waits for its scope, it starts forgeyard-supervisor with CheckCommand,
 // to see whether the machine allows a namespace.
 //

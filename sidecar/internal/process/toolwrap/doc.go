@@ -15,6 +15,8 @@
 //   - The wrapper ends as the tool does. The tool gets its signals, and is killed if it dies
 //     (TestTools_ForwardSignals, TestTools_EndWithTheWrapper).
 //   - A tool runs as the user who has called it (TestTools_RunAsTheCaller).
+//   - A caller that has given up rights since the start of the job runs its tool inside, as far as package rights can
+//     tell (TestFence_GivesNoToolARightThatItsCallerLacks of the command forgeyard).
 //   - If sudo is refused only because of the fence, each run around it can tell (TestSudo_BlamesOnlyTheFence).
 //
 // The tests that start tools need root:

@@ -19,7 +19,7 @@ import (
 
 // The messages of one connection, in order:
 //
-//	run     the Job; a run that does not serve this user closes instead
+//	run     the Job; a run that does not serve this caller closes instead
 //	wrapper one byte that asks for a helper; it closes instead for a call that stays inside
 //	wrapper the kind of the call, with its descriptors
 //	wrapper one byte for each signal
