@@ -59,6 +59,9 @@ func (r report) requireLabels(t *testing.T) {
 		r.requireOutput(t, "label/"+way, "unconfined")
 	}
 	r.requireOutput(t, "label/ssh", "/usr/bin/forgeyard\nunconfined")
+	r.requireOutput(t, "label/small/tool", "outside")
+	r.requireOutput(t, "label/large/tool", "outside")
+	require.Regexp(t, `(?s)given up rights.*\ninside`, r.requireCode(t, "label/tool-under-profile", 0))
 	r.requireOutput(t, "label/daemons", "unconfined\nunconfined")
 	// The kernel still attaches profiles by path, also to the command itself.
 	r.requireOutput(t, "label/own-profile", "guarded (enforce)")

@@ -44,6 +44,16 @@ print_labels_of_daemons() {
     done
 }
 
+# The ss of the guest prints its network.
+locate_tool() { # PREFIX...
+    local network
+    printf '#!/bin/sh\nreadlink /proc/self/ns/net\n' >/usr/bin/ss
+    chmod 755 /usr/bin/ss
+    network=$(run_confined label "$@" ss) || return
+    rm /usr/bin/ss
+    if [ "$network" = "$(readlink /proc/self/ns/net)" ]; then echo outside; else echo inside; fi
+}
+
 try_labels() {
     local lock=(forgeyard run --lock-only --scope acme/environment:inner --)
     step label/daemons print_labels_of_daemons
@@ -53,6 +63,8 @@ try_labels() {
     step label/effect run_lock label forgeyard effect --provider shell --operation print -- cat $label
     step label/once as_user forgeyard once --operation acme/print --subject label --key first -- cat $label
     step label/own-profile run_lock label /opt/guarded/busybox cat $label
+    step label/small/tool locate_tool
+    step label/tool-under-profile locate_tool /opt/guarded/busybox env
     # shellcheck disable=SC2016 # the parent of that shell is the supervisor of the inner run
     step label/nested-run run_lock label "${lock[@]}" bash -c 'cat /proc/$PPID/task/*/attr/current'
 
@@ -60,6 +72,7 @@ try_labels() {
     mv /usr/bin/forgeyard-supervisor /tmp
     step label/large/lock run_lock label cat $label
     step label/large/confined run_confined label cat $label
+    step label/large/tool locate_tool
     step label/ssh run_confined label bash /test/ssh.sh
     mv /tmp/forgeyard-supervisor /usr/bin
 }
