@@ -106,10 +106,12 @@ func (j *Judge) checkTimeAfterInterruption(next *Grant) {
 	}
 }
 
-// noteCheck notes that somebody has checked the provider for all but the present holders.
-func (of *ledger) noteCheck() {
+// noteCheck notes that somebody at the site of j has checked the provider for all but the present holders in a
+// ledger. The other site may be down, and still list a lease whose job has ended. The check counts for that job.
+func (j *Judge) noteCheck(of *ledger) {
 	for _, g := range of.all {
-		if !slices.Contains(of.held, g) {
+		hasEndedAtOtherSite := g.judge != j && g.remote.isInterrupted && !g.remote.isRunning()
+		if !slices.Contains(of.held, g) || hasEndedAtOtherSite {
 			g.remote.wasChecked = true
 		}
 	}

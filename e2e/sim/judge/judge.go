@@ -80,6 +80,9 @@ type Grant struct {
 	givenBack          bool       // its pipeline has given the scope back
 	result             durability // of the lease, and of what its release says
 
+	hasLateOrdinal   bool // the authority has taken its ordinal without a release
+	isSuccessLowered bool // an operator has lowered the ordinal since then
+
 	remote remoteWork
 
 	isOfUnknownNode bool // the database has lost it, and its node too

@@ -67,7 +67,7 @@ func (j *Judge) LookedAfterTakeOver(s scope.Scope) {
 			}
 		}
 		of.unseen = false
-		of.noteCheck()
+		j.noteCheck(of)
 	}
 }
 

@@ -28,6 +28,11 @@ type remoteWork struct {
 	wasChecked bool // and has checked the provider
 }
 
+// isRunning reports whether a command still runs.
+func (w remoteWork) isRunning() bool {
+	return slices.ContainsFunc(w.commands, func(isRunning func() bool) bool { return isRunning() })
+}
+
 // BeganCommand is Began for a command.
 func (g *Grant) BeganCommand(effect string, isRunning func() bool) {
 	g.BeganRemoteWork(effect)
@@ -93,6 +98,5 @@ func (j *Judge) isTimeOver(t trace) bool {
 	}
 	isRemote := slices.Contains(work.effects, t.effect)
 	hasWaited := j.now()-work.stoppedAt >= policy.ReopenAfter
-	isRunning := slices.ContainsFunc(work.commands, func(isRunning func() bool) bool { return isRunning() })
-	return isRemote && hasWaited && !isRunning
+	return isRemote && hasWaited && !work.isRunning()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/site"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
@@ -388,6 +389,11 @@ func (u *uplink) serveResult(ctx context.Context, q *pendingMessage, conn *nodet
 	reply := &node.Reply{To: q.Message, Err: &node.MalformedError{Detail: "this authority is too old"}}
 	if !u.settings.NoResults {
 		reply, _ = q.callReplica(ctx, conn)
+	}
+	result := q.Command.Result
+	isTaken := reply.Answer.Code == lease.Done || reply.Answer.Code == lease.AlreadyEnded
+	if isTaken && result.Ordinal != 0 {
+		u.judge.Grant(result.Lease, epoch.Epoch(result.Epoch)).NoteLateOrdinal()
 	}
 	u.logReply("is served", reply)
 	return func() { u.onResponse(q, reply, false) }
