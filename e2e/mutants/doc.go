@@ -35,6 +35,8 @@
 //
 // timedblocks_test.go has the conditions of the policy reopen_after, and interruptions_test.go those of an interrupted job.
 //
+// proofs_test.go has the proof that a confined job has sent no write.
+//
 // places_test.go has the choice between a team and a dev authority.
 //
 // stores_test.go has the faults of a store that the conformance suite must find.

@@ -41,18 +41,17 @@ func cancelGuards() []mutant {
 		{"a cut connection needs the second key", timedBlockRule, "return p.ReopenCovers == CoversInterruptions\n", "return true\n", storyBreaks("cut-connection-with-one-key", "expect")},
 		{"the node stores an interruption", facts, "n.records.addChanges(c)\n", "", storyBreaks("cancel-outlasts-a-crash-of-the-sidecar", "I6")},
 		{"a cover without its hold counts as interrupted", "sidecar/node/restart.go", "if c.Epoch == 0 && !n.isSameBoot() {", "if false {", storyBreaks("reboot-after-a-grant-gets-the-time", "I6")},
-		{"a crash is an interruption", facts, " || hasCrashed {", " {", node + "IsReported"},
+		{"a crash is an interruption", facts, " || e.Crashed {", " {", node + "IsReported"},
 		{"an end without a release is an interruption", facts, "if h.stage.isHeld() && !h.request", "if false && !h.request", node + "IsReported"},
 		{"a hold that is kept for debugging is not interrupted", facts, " && !h.request.hasLeftJob {", " {", node + "SparesAHold"},
-		{"the exit code of a signal is an interruption", facts, " || isExitOfSignal(result.ExitCode)", "", node + "IsReported"},
+		{"the exit code of a signal is an interruption", facts, " || e.isExitOfSignal(result.ExitCode)", "", node + "IsReported"},
 		{"a superseded job is interrupted", facts, " || h.yieldsToNewerJob(result)", "", storyBreaks("superseded-job-gets-the-time", "I6")},
 		{"a superseded job may still succeed", facts, " && result.Status != lease.JobSucceeded", "", node + "IsReported"},
 		{"a kept hold has no job to supersede", facts, " && !h.request.hasLeftJob\n", "\n", node + "SparesAKeptHold"},
 		{"the node keeps a cover during the time", "sidecar/node/accounts.go", " && awaitsTime:", " && awaitsTime && false:", node + "KeepsItsCover"},
 		{"the success of a step takes no interruption back", facts, " && !h.shared", "", node + "IsReported"},
 		{"the success of a trap takes no cancel back", facts, "h.request.isCancelled = true\n", "", node + "CountsForALease"},
-		{"only a confined job has sent no write", "sidecar/node/node.go", " && h.isConfined()", "", node + "HasNoWrite"},
-		{"a job that has used Docker is not fenced", facts, " && !h.ending.Bypassed", "", node + "HasNoWrite"},
+		{"a crash after Docker stays unknown", facts, " && !h.ending.Bypassed", "", nodeTest + "TestProof_SettlesACrash"},
 	}
 }
 
@@ -98,7 +97,6 @@ func defaultBlockGuards() []mutant {
 		{"one hold of the CLI is enough", facts, "c.FromCLI || fromCLI", "fromCLI", node + "OfARunCounts"},
 		{"an erased job in shared mode blocks nothing", facts, "h.term.Grant.Shared || ", "", storyBreaks("data-loss-erases-a-shared-job", "expect")},
 		{"an erased job that was replaced blocks nothing", facts, ` || h.term.SupersededBy != ""`, "", node + "OfAReplacedJob"},
-		{"a job without a write is accounted so", "sidecar/node/node.go", "if q.SentNoWrite {", "if false {", node + "WithoutAWrite"},
 	}
 }
 
@@ -183,7 +181,8 @@ func lostRunnerGuards() []mutant {
 		{"a lost confined run gets the time", rule, "if r.Confined {", "if false {", storyBreaks("lost-runner-gets-the-time", "expect")},
 		{"a lost fenced run gets the time", rule, "if r.Options.Fenced {", "if false {", storyBreaks("lost-runner-of-a-fenced-job-gets-the-time", "expect")},
 		{"only a fenced run is marked so", rule, "if r.Options.Fenced {", "if true {", storyBreaks("lost-runner-without-a-fence-needs-a-check", "I6")},
-		{"a fenced job is not confined", "sidecar/node/interruptions.go", "return h.request.Confined &&", "return (h.request.Confined || h.request.Options.Fenced) &&", storyBreaks("cancel-of-a-fenced-job-before-any-call-blocks", "I6")},
+		{"a fenced job is not confined", "sidecar/node/proofs.go", "if !r.Confined || ", "if !r.Confined && !r.Options.Fenced || ", storyBreaks("cancel-of-a-fenced-job-before-any-call-blocks", "I6")},
+		{"a crash of a fenced job blocks", "sidecar/node/interruptions.go", "return h.request.Confined &&", "return (h.request.Confined || h.request.Options.Fenced) &&", nodeTest + "TestCrash_"},
 		{"a caller's option is no fence", "sidecar/internal/localapi/request.go", "out.Options.Fenced = r.GetFenced()", "out.Options.Fenced = out.Options.Fenced || r.GetFenced()", "./sidecar/internal/localapi -run=TestParseHoldRequest_ReadsTheFence"},
 		{"a run of another sidecar is no fence", "sidecar/internal/localapi/request.go", "r.GetFencedBy()); isKnown {", "r.GetFencedBy()); isKnown || run != (ownership.Key{}) {", "./sidecar/internal/localapi -run=TestParseHoldRequest_ReadsTheFence"},
 		{"a fenced request can use a delegation", "sidecar/node/uses.go", "plain.Options.Fenced = r.Options.Fenced", "", nodeTest + "TestDelegation_GrantsAFenced"},

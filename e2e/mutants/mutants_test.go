@@ -58,6 +58,7 @@ func everyMutant() []mutant {
 		lateWriterGuards(),
 		checklistGuards(),
 		keptFailureGuards(),
+		proofGuards(),
 	)
 }
 

@@ -76,6 +76,9 @@ type Effect struct {
 	// OnlyReads marks a stream on which no write waits for its outcome, as far as the sidecar can read it. It has
 	// then succeeded, however it ends. Any other byte is sent only after the mark was removed on disk.
 	OnlyReads bool `json:"only_reads,omitempty"`
+	// SentNoWrite marks an effect that has sent nothing, or a stream that has carried only reads. Any other byte is
+	// sent only after the mark was removed on disk. It never leaves the journal. Data 0.9: it is always false.
+	SentNoWrite bool `json:"sent_no_write,omitempty"`
 	// JudgedBy stands for the hold of a stream whose unknown outcome a success of its job settles. It is no secret.
 	JudgedBy string `json:"judged_by,omitempty"`
 	// Steps are the steps of its job that may have caused it. They never leave the journal.

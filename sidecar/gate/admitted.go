@@ -14,7 +14,6 @@ type leaseCounter struct {
 	admitted atomic.Int64
 	sent     atomic.Int64 // the writes among them that were sent
 	unread   atomic.Int64 // the writes among them whose requests and responses the sidecar has not read
-	reads    atomic.Int64 // the sent writes that have proved to be connections with only reads
 }
 
 // leaseCounters has a counter for each lease that a hold names.

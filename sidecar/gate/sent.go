@@ -16,13 +16,6 @@ func (p Permit) AddUnreadWrites(n int64) {
 	}
 }
 
-// CountAsRead notes that one of the sent writes of the lease was a raw connection that has carried only reads.
-func (p Permit) CountAsRead() {
-	if c := p.findCounter(); c != nil {
-		c.reads.Add(1)
-	}
-}
-
 func (p Permit) findCounter() *leaseCounter {
 	if p.hold == nil {
 		return nil
@@ -46,13 +39,6 @@ func (g *Gate) findWholeCounter(lease string) *leaseCounter {
 func (g *Gate) HasReadAllWrites(lease string) bool {
 	c := g.findWholeCounter(lease)
 	return c != nil && c.unread.Load() == 0
-}
-
-// HasSentOnlyReads reports whether nothing that may be a write was sent under a lease. It is false if no hold has the
-// lease, or if it is older than this process.
-func (g *Gate) HasSentOnlyReads(lease string) bool {
-	c := g.findWholeCounter(lease)
-	return c != nil && c.sent.Load() == c.reads.Load()
 }
 
 // CountSentWrites returns how many writes were sent under a lease. known is false if no hold has the

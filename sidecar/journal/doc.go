@@ -49,6 +49,8 @@
 //     (TestSettledEffectsAreKeptUpToANumberAndAnAge), in the store only. Memory grows with
 //     the open, unknown and unreported effects, and the store with all that are kept
 //     (TestTheFileGrowsWithWhatIsKeptOnly). Open and unknown effects are always kept.
+//   - MayHaveWritten is true for a lease from the intent of its first write on, also after a restart and after
+//     that effect is pruned (TestMayHaveWritten_OutlastsAKillAndAStop, TestMayHaveWritten_OutlastsTheEffect).
 //   - Summarize replaces unknown effects by one that keeps their lease unclean
 //     (TestSummarize_BoundsUnknownEffectsAndKeepsTheLeaseUnclean).
 //   - Open compacts a file that is mostly free space. It stays the same journal

@@ -17,6 +17,7 @@ type index struct {
 	reported  map[string]struct{} // effects that were reported to it while they were not settled
 	stalled   map[string]string   // the lease of each stream of MarkStalled, until that is retracted or pruned
 	recent    recentEffects
+	written   writtenLeases
 }
 
 // record is a live effect.
@@ -62,6 +63,7 @@ func newIndex() index {
 		unacked:   map[string]struct{}{},
 		reported:  map[string]struct{}{},
 		stalled:   map[string]string{},
+		written:   writtenLeases{hasWritten: map[string]bool{}, changed: map[string]bool{}},
 	}
 }
 
@@ -119,6 +121,7 @@ func (x *index) put(e effect.Effect) *record {
 	} else {
 		u.ids[e.ID] = struct{}{}
 	}
+	x.written.noteEffect(&r.Effect)
 	x.indexCopy(e)
 	x.markForReport(e)
 	x.wakeIfSettled(e.Lease, u)

@@ -60,8 +60,12 @@ const minPruneBatch = 100
 // effects, and frees the memory of settled ones.
 func (j *Journal) commitToStore(writes []*write, upTo wal.Position) error {
 	var dropped []string
+	written := j.prepareWrittenUpdate()
 	err := j.store.update(func(tx *bbolt.Tx, t *tally) (err error) {
 		if err := applyWrites(tx, t, writes); err != nil {
+			return err
+		}
+		if err := written.apply(tx, t); err != nil {
 			return err
 		}
 		if err := putLogPosition(tx, upTo); err != nil {
@@ -82,6 +86,7 @@ func (j *Journal) commitToStore(writes []*write, upTo wal.Position) error {
 		}
 	}
 	j.index.forgetDropped(dropped)
+	j.index.written.markStored(written)
 	return nil
 }
 

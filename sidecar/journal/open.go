@@ -34,6 +34,7 @@ type recoveredState struct {
 	before    bool                // the id is new, the file is not
 	unsettled []effect.Effect     // without an outcome
 	reported  map[string]struct{} // ids of effects that the authority may believe open
+	written   map[string]bool     // the leases of bucketWritten
 	log       logContents
 }
 
@@ -81,6 +82,7 @@ func (s *store) initAndLoad(path string, newID func() string, k *recoveredState)
 				return err
 			}
 		}
+		isNew := tx.Bucket([]byte(bucketEffects)) == nil
 		if k.id, k.before, err = ensureJournalID(tx, path, newID); err != nil {
 			return err
 		}
@@ -93,7 +95,8 @@ func (s *store) initAndLoad(path string, newID func() string, k *recoveredState)
 				return err
 			}
 		}
-		return k.loadReported(tx)
+		t.HasAllWritten = t.HasAllWritten || isNew
+		return errors.Join(k.loadReported(tx), k.loadWritten(tx))
 	})
 }
 
@@ -110,7 +113,7 @@ func (s *store) loadIfComplete(tx *bbolt.Tx, path string, k *recoveredState) (is
 		return false, err
 	}
 	s.tally = t
-	return true, k.loadReported(tx)
+	return true, errors.Join(k.loadReported(tx), k.loadWritten(tx))
 }
 
 func (k *recoveredState) loadReported(tx *bbolt.Tx) error {
@@ -122,11 +125,17 @@ func (k *recoveredState) loadReported(tx *bbolt.Tx) error {
 }
 
 func readTally(tx *bbolt.Tx) tally {
-	text := tx.Bucket([]byte(bucketMeta)).Get([]byte(keyTally))
+	meta := tx.Bucket([]byte(bucketMeta))
+	text := meta.Get([]byte(keyTally))
 	if len(text) != 24 {
 		return tally{}
 	}
-	return tally{Commit: binary.BigEndian.Uint64(text), Settled: binary.BigEndian.Uint64(text[8:]), Refused: binary.BigEndian.Uint64(text[16:])}
+	return tally{
+		Commit:        binary.BigEndian.Uint64(text),
+		Settled:       binary.BigEndian.Uint64(text[8:]),
+		Refused:       binary.BigEndian.Uint64(text[16:]),
+		HasAllWritten: bytes.Equal(meta.Get([]byte(keyWrittenUntil)), text[:8]),
+	}
 }
 
 // rebuildIndexes builds the indexes from the effects, after a version without them. That version

@@ -105,6 +105,8 @@ func findCauseAfterRestart(cause effect.UnknownCause) effect.UnknownCause {
 // rebuildIndex rebuilds the in-memory state of the previous process, from the store and then from the log.
 func (j *Journal) rebuildIndex(k recoveredState) error {
 	j.backlog, j.inUse = k.log.writes, k.log.inUse
+	j.index.written.hasWritten = k.written
+	j.index.written.isStoreComplete = j.store.tally.HasAllWritten
 	for _, e := range k.unsettled {
 		j.index.put(e)
 	}

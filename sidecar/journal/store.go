@@ -15,7 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
-// The buckets of the file. All but the first two can be made from the effects.
+// The buckets of the file. All but the first two can be made from the effects. See also bucketWritten.
 const (
 	bucketMeta    = "meta"
 	bucketEffects = "effects" // id: the effect as JSON
@@ -50,9 +50,18 @@ func (s *store) close() error {
 
 // tally stores the sizes of buckets, so that they need not be walked. It names the commit that
 // wrote it: after a commit by a version without indexes, they are rebuilt.
-type tally struct{ Commit, Settled, Refused uint64 }
+type tally struct {
+	Commit, Settled, Refused uint64
+	// HasAllWritten says that bucketWritten is complete. The file has the number of the commit for it.
+	//
+	// Peer 0.9: it moves effects to the store without that bucket, and leaves the number behind.
+	HasAllWritten bool
+}
 
-const keyTally = "tally"
+const (
+	keyTally        = "tally"
+	keyWrittenUntil = "written-until"
+)
 
 // catchDamagePanic runs f, and turns the panic or fault of bbolt on a damaged page into an error.
 // The process survives (FC-56).
@@ -75,10 +84,7 @@ func (s *store) update(f func(*bbolt.Tx, *tally) error) error {
 				return err
 			}
 			t.Commit = uint64(tx.ID())
-			text := binary.BigEndian.AppendUint64(nil, t.Commit)
-			text = binary.BigEndian.AppendUint64(text, t.Settled)
-			text = binary.BigEndian.AppendUint64(text, t.Refused)
-			return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyTally), text)
+			return putTally(tx, t)
 		})
 	})
 	if err == nil {
@@ -86,6 +92,20 @@ func (s *store) update(f func(*bbolt.Tx, *tally) error) error {
 	}
 	s.stuck = s.stuck || errors.Is(err, errDamaged)
 	return err
+}
+
+func putTally(tx *bbolt.Tx, t tally) error {
+	meta := tx.Bucket([]byte(bucketMeta))
+	commit := binary.BigEndian.AppendUint64(nil, t.Commit)
+	text := binary.BigEndian.AppendUint64(bytes.Clone(commit), t.Settled)
+	text = binary.BigEndian.AppendUint64(text, t.Refused)
+	if err := meta.Put([]byte(keyTally), text); err != nil {
+		return err
+	}
+	if !t.HasAllWritten {
+		return meta.Delete([]byte(keyWrittenUntil))
+	}
+	return meta.Put([]byte(keyWrittenUntil), commit)
 }
 
 // putEffect stores an effect, whose JSON is text, and its index entries.

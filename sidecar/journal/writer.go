@@ -67,12 +67,13 @@ func (j *Journal) writePending(last bool) {
 	batch := j.pending
 	j.pending, j.committing = nil, batch
 	err, full := j.err, j.full
+	needsStore := full != nil || j.index.written.needsRepair()
 	j.mu.Unlock()
-	if len(batch) == 0 && full == nil && !(last && j.inUse) {
+	if len(batch) == 0 && !needsStore && !(last && j.inUse) {
 		return
 	}
 	if err == nil {
-		err = j.commitBatch(batch, last || full != nil)
+		err = j.commitBatch(batch, last || needsStore)
 	}
 	switch {
 	case err == nil && full != nil:

@@ -82,10 +82,15 @@ func (k *Keeper) KeepAlive(ctx context.Context, uid uint32, client string) error
 // ReturnTicket hands a node.ReturnTicket to the node, and returns when the next process of the sidecar would know
 // it. Errors: node.ErrNoHold, ErrStopped, that of the write, ctx's.
 func (k *Keeper) ReturnTicket(ctx context.Context, uid uint32, ticket string) error {
+	return k.stepAndAwaitWrite(ctx, node.ReturnTicket{UID: uid, Ticket: ticket})
+}
+
+// stepAndAwaitWrite hands an event to the node, and returns the result of the Write of that step.
+func (k *Keeper) stepAndAwaitWrite(ctx context.Context, e node.Event) error {
 	stored := make(result, 1)
 	err := k.runOnLoop(ctx, func() error {
 		k.stored = stored
-		return k.stepNode(node.ReturnTicket{UID: uid, Ticket: ticket}).Err
+		return k.stepNode(e).Err
 	})
 	if err != nil {
 		return err

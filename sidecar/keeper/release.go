@@ -139,6 +139,12 @@ func (k *Keeper) ReportRemoteEnd(key ownership.Key) { k.postEvent(node.RemoteWor
 // ReportCancel reports that the work under a hold was told to end, as node.Cancelled does.
 func (k *Keeper) ReportCancel(key ownership.Key) { k.postEvent(node.Cancelled{Hold: key}) }
 
+// ReportBypass returns when a node.ReportBypass is durable. Errors: node.ErrNoHold, ErrStopped, that of the write,
+// ctx's.
+func (k *Keeper) ReportBypass(ctx context.Context, key ownership.Key) error {
+	return k.stepAndAwaitWrite(ctx, node.ReportBypass{Hold: key})
+}
+
 // ReportPaused reports that the work of a caller is paused, as node.Paused does.
 func (k *Keeper) ReportPaused(key ownership.Key, period boottime.Instant) {
 	k.postEvent(node.Paused{Hold: key, For: period})

@@ -28,6 +28,7 @@ type accounts struct {
 func (n *accounts) startCover(h *hold) Cover {
 	c := Cover{Lease: h.lease, Scope: h.term.Scope, Epoch: h.term.Epoch, Journal: n.cfg.Journal, At: n.now.Wall}
 	c.SetGeneration = n.versions.Applied.Generation
+	c.Bypass = n.proofs.chooseBypass(h)
 	n.covers[c.Lease] = c
 	return c
 }
@@ -131,6 +132,7 @@ func (n *accounts) sendAccount(id string, q lease.Quiescence) {
 	if l.Accounted && l.Unknown == q.Unknown {
 		return
 	}
+	q.Interrupted = q.Interrupted && !q.SentNoWrite // the message has no field for the latter
 	n.inFlight[id] = true
 	n.session.sendCommand(Command{Account: &AccountCommand{LeaseRef: leaseToRef(&l), Quiescence: q}})
 }

@@ -120,6 +120,7 @@ func (n *claims) acceptOffer(named *hold) {
 
 func (n *claims) storeHold(h *hold) {
 	h.setStage(storing)
+	n.proofs.reviewJob(h.request)
 	claim := continuation{then: thenClaim, lease: h.lease}
 	if h.isUse() { // its delegation does not outlast a reboot
 		n.records.appendAndContinue(claim, h.toRecord())

@@ -30,6 +30,7 @@
 //	remotework.go               the same for a command on another machine
 //	survivors.go                and when a search has found none of its processes
 //	interruptions.go            its release says whether its job has ended by itself
+//	proofs.go                   and whether that job cannot have written
 //	ports.go                    and when none of them has a port of its device open
 //	stepstops.go                and when the running step of a job that has lost it was stopped
 //	resethooks.go, results.go   a reset hook runs before the release, and a success is kept until it is recorded

@@ -118,8 +118,6 @@ type (
 
 		Unfenced   bool // the gate is known to have admitted no request under the lease
 		SentWrites lease.WriteCount
-
-		SentNoWrite bool // the gate knows that nothing but reads was sent under the lease
 	}
 	// ResetEnded answers Work.Reset: nothing of the hook runs any more, or a Search finds what does.
 	ResetEnded struct {

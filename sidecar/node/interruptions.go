@@ -25,12 +25,12 @@ type interruptions struct{ *Node }
 
 // onRelease handles the release of a hold by its caller. A job that succeeds has dealt with the interruptions of
 // its steps. But a trap can report a success while a run around it is being cancelled.
-func (n *interruptions) onRelease(h *hold, result lease.JobResult, hasCrashed bool) {
+func (n *interruptions) onRelease(h *hold, result lease.JobResult, e Ending) {
 	if !h.stage.isHeld() {
 		return
 	}
-	wasEndedByOthers := result.Interruption != "" || isExitOfSignal(result.ExitCode) || h.yieldsToNewerJob(result)
-	if wasEndedByOthers || hasCrashed {
+	wasEndedByOthers := result.Interruption != "" || e.isExitOfSignal(result.ExitCode) || h.yieldsToNewerJob(result)
+	if wasEndedByOthers || e.Crashed {
 		n.markJob(h.request)
 		return
 	}
@@ -46,10 +46,14 @@ func (n *interruptions) onRelease(h *hold, result lease.JobResult, hasCrashed bo
 }
 
 // isExitOfSignal reports whether code says that a signal has ended a command. A shell adds 128 to the number of the
-// signal, and Go and Python give a negative code.
-func isExitOfSignal(code int) bool {
-	const shellOffset, lastSignal = 128, 64
+// signal, and Go and Python give a negative code. SIGPIPE usually comes from the script itself, as from `| head`, so it
+// counts only if the caller says so.
+func (e Ending) isExitOfSignal(code int) bool {
+	const shellOffset, sigpipe, lastSignal = 128, 13, 64
 	signal := code - shellOffset
+	if signal == sigpipe {
+		return e.Killed
+	}
 	return code < 0 || (signal > 0 && signal <= lastSignal)
 }
 

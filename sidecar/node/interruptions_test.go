@@ -60,6 +60,8 @@ func TestInterruption_IsReportedWithTheRelease(t *testing.T) {
 		{"the exit code of SIGTERM", exitWith(143), true},
 		{"the exit code of SIGKILL", exitWith(137), true},
 		{"a killed command of a Go program", exitWith(-1), true},
+		{"the exit code of SIGPIPE", exitWith(141), false},
+		{"a SIGPIPE that the caller takes for a kill", release(node.Ending{Killed: true, Result: lease.JobResult{Status: lease.JobFailed, ExitCode: 141}}), true},
 		{"a failure of git", exitWith(128), false},
 		{"a failure of ssh", exitWith(255), false},
 		{"a superseded job that fails", supersedeThen(lease.JobFailed), true},
@@ -122,8 +124,8 @@ func TestInterruption_KeepsItsCoverDuringTheTime(t *testing.T) {
 }
 
 // acquireInPresentGeneration is acquireHold with an epoch of the generation that the node knows.
-func (b *testBed) acquireInPresentGeneration() (ownership.Key, lease.Lease) {
-	key := b.startRequest()
+func (b *testBed) acquireInPresentGeneration(options ...requestOption) (ownership.Key, lease.Lease) {
+	key := b.startWith(options...)
 	granted := b.newGrant()
 	granted.Answer.Lease.Epoch += epoch.Epoch(b.version.Generation) << epoch.CounterBits
 	b.applyEvent(granted)

@@ -74,6 +74,7 @@ func TestCrash_CountsOnlyForAConfinedJobThatStillHasItsLease(t *testing.T) {
 	}{
 		"confined":     {options: optionList{confined}, counts: true},
 		"not confined": {},
+		"fenced":       {options: optionList{withFence}},
 		"a device":     {options: optionList{confined, onDevice}},
 		"lost":         {options: optionList{confined}, isLost: true},
 	} {

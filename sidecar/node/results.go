@@ -72,6 +72,9 @@ func (n *results) storeInterruption(id string) {
 	if n.accounts.mayActUnder(id) { // the job around an interrupted step may still succeed
 		return
 	}
+	if n.proofs.hasSentNoWrite(id) {
+		return
+	}
 	r := n.resultOf(id, c.Scope, c.Epoch)
 	if !r.Interrupted {
 		r.Interrupted = true

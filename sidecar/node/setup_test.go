@@ -68,6 +68,7 @@ func setup(t testing.TB, options ...func(*node.Config)) *testBed {
 		notices: map[ownership.Key]node.Notice{},
 		entries: map[ownership.Key]node.Entry{},
 	}
+	b.cfg.MayHaveWritten = func(string) bool { return !b.sentNoWrite }
 	for _, option := range options {
 		option(&b.cfg)
 	}
@@ -136,7 +137,7 @@ func (b *testBed) performWork(w *node.Work) {
 		b.applyEvent(node.Searched{Hold: s.Hold, Survivors: b.survivors})
 	}
 	for _, c := range w.Count {
-		b.applyEvent(node.Counted{Of: c, Unknown: b.unknown, SentNoWrite: b.sentNoWrite, Unfenced: b.unfenced})
+		b.applyEvent(node.Counted{Of: c, Unknown: b.unknown, Unfenced: b.unfenced})
 	}
 }
 

@@ -129,6 +129,7 @@ var otherFields = map[string]string{
 	"Claims": "only the authority makes offers", "Waited": "only the queues of the authority replace requests",
 	"IsController":  "each hold has its own",
 	"FromCLI":       "each hold has its own",
+	"ReportsBypass": "the run around it reports for both",
 	"LockOnly":      "each hold has its own",
 	"Ticket":        "each hold has its own",
 	"FormerRequest": "it names a position in the queues of the authority",

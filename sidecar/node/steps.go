@@ -66,7 +66,7 @@ func (h *hold) blocksAfterUnknownOutcome() bool {
 // itself, although its connections may have started work under the others.
 func (n *jobs) rememberIfStepWasKilled(h *hold) {
 	r := h.request
-	wasKilled := h.activity != finished || isExitOfSignal(h.statedResult.ExitCode)
+	wasKilled := h.activity != finished || h.ending.isExitOfSignal(h.statedResult.ExitCode)
 	if r.Binding.Step == "" || !wasKilled {
 		return
 	}

@@ -91,6 +91,7 @@ func (a *generator) drawAuthorityFeatures() {
 	a.drawFeature("shared holders", 50, a.useSharedLeases)
 	a.drawFeature("remote commands", 50, a.useRemoteCommands)
 	a.drawFeature("stopped steps", 50, a.stopSteps)
+	a.drawFeature("idle jobs", 50, a.useIdleJobs)
 	a.completeInventory()
 }
 

@@ -19,7 +19,7 @@ func (j *Judge) NeedsNoReport(leases []string) {
 	j.changeRequests(leases, func(r *request) { r.needsNoReport = true })
 }
 
-// NoteSent notes that a call has left under g.
+// NoteSent notes that a call has left under g, or that its job has a way around the sidecar.
 func (g *Grant) NoteSent() { g.remote.hasSent = true }
 
 // NoteCLIJob notes that a job of `forgeyard run` or `forgeyard acquire` has got g.
@@ -32,6 +32,9 @@ func (g *Grant) NoteCLIJob(isAcquire bool) {
 func (g *Grant) NoteInterruption(isConfined bool) {
 	g.remote.isInterrupted = !isConfined || g.remote.hasSent
 	g.remote.timeBeginsAt = g.judge.now()
+	if g.remote.isIdle {
+		g.judge.notes.Count(story.IdleJobInterrupted)
+	}
 	if g.ended && g.lease.Accounted { // a paused job learns of its loss after its node has reported that
 		g.remote.timeBeginsAt = g.endedAt
 	}

@@ -227,6 +227,7 @@ func (j *Judge) noteLeaseChange(l *lease.Lease, granted []lease.Lease) {
 	g.noteStop()
 	j.checkKeepEnds(g, granted)
 	j.checkSharedEnd(g)
+	j.checkIdleJob(g)
 	if l.State == lease.Ended && !g.ended {
 		g.ended, g.endedAt = true, j.now()
 	}

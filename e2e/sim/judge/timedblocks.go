@@ -18,7 +18,8 @@ type remoteWork struct {
 	needsCheck bool          // a data loss, a quarantine or a claim has come since the work began
 
 	commands      []func() bool // each reports whether a command still runs
-	hasSent       bool
+	hasSent       bool          // or has bypassed its sidecar
+	isIdle        bool          // its node can prove that it has not
 	isInterrupted bool          // and may have started remote work
 	timeBeginsAt  time.Duration // the time after that interruption begins no earlier
 

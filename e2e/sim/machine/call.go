@@ -11,6 +11,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
+// retryAfter is the pause of a job after a call that the gate has refused.
+const retryAfter = 700 * time.Millisecond
+
 // call is one request of a job through the proxy.
 type call struct {
 	*process
@@ -49,6 +52,7 @@ func (p *process) forwardCall(j *Job, key ownership.Key) {
 	if hasToken := t.Grant.Fence != ownership.FenceNone; hasToken && c.grant.IsShared() {
 		p.judge.Break("shared", "%s sends a fencing token under %s, which is shared", j, c.grant)
 	}
+	j.noteDoubt()
 	p.calls = append(p.calls, c)
 	intent := effect.Effect{
 		ID:        c.id,

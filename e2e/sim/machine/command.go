@@ -95,7 +95,7 @@ func (j *Job) terminateCommand() bool {
 		}
 		j.host.notes.Count(story.CommandTidied)
 		j.endCommand()
-		ending := node.Ending{RemoteEnded: j.plan.Via}
+		ending := node.Ending{RemoteEnded: j.plan.Via, Bypassed: j.hasBypassToReport()}
 		j.callSidecar(func(s *stream) { s.handleEvent(node.Release{Hold: s.key, Ending: ending}) })
 		j.actor.After(10*time.Millisecond, j.giveUp)
 	})
@@ -114,6 +114,7 @@ func (j *Job) killCommand(gone func()) {
 	}
 	j.host.kernel.After(j.host.dice.UpTo(commandDies), func() {
 		j.host.notes.Say("the command of %s is killed", j)
+		j.noteKilledCommand()
 		if j.pause.active && j.command.under != nil && j.host.clocks.hasPassed(j.pause.deadline) {
 			j.host.notes.Count(story.PausedKilled)
 		}

@@ -108,7 +108,9 @@ func (c *Cache) Apply(change node.Change) {
 	case node.SessionRecord:
 		c.Session = v
 	case node.DeleteSession:
-		c.Stored = node.Stored{Covers: c.Covers, Results: c.Results, Uses: c.Uses}
+		c.Stored = node.Stored{Covers: c.Covers, Results: c.Results, Uses: c.Uses, HasStartMarker: c.HasStartMarker}
+	case node.StartMarker:
+		c.HasStartMarker = true
 	case node.HoldRecord:
 		c.Holds = upsertRow(c.Holds, v, node.HoldRecord.ID)
 	case node.DeleteHold:
@@ -159,6 +161,7 @@ const flushAfter = 200 * time.Millisecond
 type journalFile struct {
 	id      string
 	entries []entry
+	written []string // the leases under which a call may have left, beside those of open entries
 }
 
 // entry is an effect that is not settled, or whose outcome the authority still lacks.
@@ -174,23 +177,40 @@ func (e *entry) isSettled() bool { return !e.Open() && e.State != effect.Unknown
 type journal struct {
 	file                 writer
 	entries              []entry
+	written              []string // as in journalFile
 	flushing             bool
 	hasUnsavedKilledWork bool // killed work is not on the disk yet
 }
 
 // open takes the file over. What was started has an unknown outcome.
-func (j *journal) open(p *process, retell []string) {
+func (j *journal) open(p *process) {
 	j.file.process = p
+	j.written = slices.Clone(p.disk.journal.written)
 	for _, e := range p.disk.journal.entries {
 		e.needsReport = true
 		if e.Open() {
 			e.State = effect.Unknown
 			e.UnknownCause = findCauseAfterRestart(e.Effect)
+			j.markWritten(e.Lease)
 		}
-		if !e.isSettled() || slices.Contains(retell, e.Lease) {
-			j.entries = append(j.entries, e)
-		}
+		j.entries = append(j.entries, e)
 	}
+}
+
+// dropUntold drops the settled effects, except those of these leases.
+func (j *journal) dropUntold(retell []string) {
+	j.entries = slices.DeleteFunc(j.entries, func(e entry) bool { return e.isSettled() && !slices.Contains(retell, e.Lease) })
+}
+
+func (j *journal) markWritten(lease string) {
+	if !j.file.isOlder && !slices.Contains(j.written, lease) {
+		j.written = append(j.written, lease)
+	}
+}
+
+func (j *journal) mayHaveWritten(lease string) bool {
+	isOpen := func(e entry) bool { return e.Lease == lease && e.Open() }
+	return j.file.isOlder || slices.Contains(j.written, lease) || slices.ContainsFunc(j.entries, isOpen)
 }
 
 func findCauseAfterRestart(e effect.Effect) effect.UnknownCause {
@@ -205,6 +225,7 @@ func (j *journal) flush(done func(error)) { j.file.write(write{apply: j.store, d
 func (j *journal) store() {
 	file := &j.file.disk.journal
 	file.entries, j.hasUnsavedKilledWork = append(file.entries[:0], j.entries...), false
+	file.written = j.written // it only grows
 }
 
 func (j *journal) flushSoon() {
@@ -253,6 +274,9 @@ func (j *journal) findEntry(id string) *entry {
 // changeState changes the state of an effect that is in the state from.
 func (j *journal) changeState(id string, from, to effect.State) {
 	if e := j.findEntry(id); e != nil && e.State == from {
+		if from == effect.Started && to != effect.Failed { // a simulated call fails only before it is sent
+			j.markWritten(e.Lease)
+		}
 		e.State = to
 		e.needsReport = e.wasReported || !e.isSettled()
 		j.dropSettled()

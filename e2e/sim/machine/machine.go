@@ -47,6 +47,8 @@ type Machine struct {
 	allowedUntil boottime.Instant // the latest deadline that answers of this boot allow
 	retired      bool             // it does not boot again
 
+	startsOlderSidecar bool // next
+
 	remoteCommands []*remoteCommand // that still run
 
 	idleCallers []*Job // have ended, and their processes live on
@@ -343,6 +345,7 @@ func (m *Machine) injectProcessFault(verb story.Verb) {
 		}
 	case story.Restart:
 		m.settings.TTL = cmp.Or(v.TTL, m.settings.TTL)
+		m.startsOlderSidecar = v.Older
 		p.After(0, func() { p.stop(v.For) })
 	case story.Freeze:
 		p.freeze(v.For)
@@ -378,6 +381,7 @@ func (m *Machine) powerOff() {
 	m.kernel.Die()
 	for _, j := range m.jobs {
 		j.setFinalState(Killed)
+		j.noteKilledCommand()
 	}
 	m.forgetSurvivors()
 	m.jobs, m.survivors = nil, nil

@@ -36,6 +36,7 @@ type process struct {
 	uplink  uplink
 	watch   watch
 	witness witness
+	isOlder bool // it is of 0.9
 
 	streams      []*stream
 	calls        []*call
@@ -59,9 +60,16 @@ func (m *Machine) startProcess() {
 	p.gate.SetWitness(&p.witness)
 	m.notes.Say("the sidecar of %s starts", m.name)
 	m.judge.CheckCovers(m.settings.Name, m.hasCover)
+	p.isOlder, m.startsOlderSidecar = m.startsOlderSidecar, false
+	stored := m.loadStoredState()
+	if p.isOlder {
+		m.judge.NoteOlderSidecar(m.settings.Name)
+		stored.HasStartMarker = true // it ends no proof by itself
+	}
+	p.journal.open(p)
 	var work node.Work
-	p.node, work = node.New(p.config(), m.loadStoredState(), p.last)
-	p.journal.open(p, work.Retell)
+	p.node, work = node.New(p.config(), stored, p.last)
+	p.journal.dropUntold(work.Retell)
 	p.applyWork(&work, p.startServing)
 }
 
@@ -81,6 +89,7 @@ func (p *process) config() node.Config {
 		CacheLostAt:       p.disk.cacheLostAt,
 		OneJob:            p.settings.OneJob,
 		SearchesProcesses: true,
+		MayHaveWritten:    p.journal.mayHaveWritten,
 	}
 	copy(cfg.Seed[:], p.name+p.agenda.Now().String())
 	return cfg
@@ -322,7 +331,6 @@ func (p *process) countEffects(c node.Count) {
 		p.After(100*time.Millisecond, func() { p.countEffects(c) })
 		return
 	}
-	answer.SentNoWrite = p.gate.HasSentOnlyReads(c.Lease)
 	p.postEvent(answer)
 }
 
@@ -354,7 +362,11 @@ func (p *process) writeCache(w node.Write, written func(error)) {
 			p.journal.store()
 		}
 		for _, c := range w.Changes {
-			p.disk.cache.Apply(c)
+			if p.isOlder {
+				p.disk.cache.applyOlderChange(c)
+			} else {
+				p.disk.cache.Apply(c)
+			}
 		}
 		if w.Sync {
 			p.disk.synced = p.disk.cache.Clone()

@@ -70,6 +70,10 @@ const (
 	InterruptionChecked = "interruption checked"
 	LostRunnerTimed     = "lost runner timed"
 
+	IdleJobInterrupted = "idle job interrupted"
+	SidecarBypassed    = "sidecar bypassed"
+	OlderSidecarRan    = "older sidecar ran"
+
 	SilenceEndedHold = "silence ended hold"
 
 	SharedTogether   = "shared holders together"
@@ -106,6 +110,7 @@ func Actions() []string {
 		GatedResumed, CallWaited, ResponseKept, ReleaseWaited, SilenceEndedHold, SharedTogether, ModeChanged, PermitEnded, RemoteEndReported,
 		SharedSet, SharedBesideKeep, SetParkedByKeep,
 		ResetWasDue, ResetRetried, TimeReopened, InterruptionTimed, InterruptionChecked, LostRunnerTimed,
+		IdleJobInterrupted, SidecarBypassed, OlderSidecarRan,
 		CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)
 }

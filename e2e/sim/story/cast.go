@@ -57,6 +57,8 @@ type (
 		Heals     bool          // its reset hook is retried, and may check an idle device
 		HidesHook bool          // as with a sidecar or an authority of 0.3: its reset hook is not declared
 		Guest     bool          // it is a virtual machine whose hardware clock is a witness
+
+		OlderCommand bool // its `forgeyard` is of 0.9, and reports a bypass only with its release
 	}
 	// Run starts a job that acquires scopes, calls a provider under them, and releases them. With
 	// Key it has no scopes, and executes one request for the time Each, as `forgeyard once` does.
@@ -73,6 +75,8 @@ type (
 		Supersede   bool
 		Latest      bool          // it replaces the jobs that wait
 		Reservation string        // for the first scope
+		Idles       time.Duration // it does nothing for this long, before its bypass and its calls
+		Bypasses    bool          // with Command, on a node that Confines: it uses Docker before its calls, and then rests
 		Calls       int           // one after another
 		Each        time.Duration // that a call takes
 		Short       bool          // its requests leave at once, and Each is the wait for the response

@@ -40,9 +40,10 @@ type (
 	}
 	// Restart stops the sidecar in order, and starts a new one later.
 	Restart struct {
-		Node string
-		For  time.Duration
-		TTL  time.Duration // of the new one; zero: as before
+		Node  string
+		For   time.Duration
+		TTL   time.Duration // of the new one; zero: as before
+		Older bool          // the new one is of 0.9, until it ends: it stores neither writes nor bypasses
 	}
 	// PowerCut ends every process of the machine, which boots again later.
 	PowerCut struct {

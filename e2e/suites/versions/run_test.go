@@ -61,8 +61,15 @@ type job struct {
 // startJob begins a run on a node and returns at once.
 func (u user) startJob(node *cluster.Sidecar, scope, script string, flags ...string) *job {
 	u.t.Helper()
+	return u.startJobWithEnv(nil, node, scope, script, flags...)
+}
+
+// startJobWithEnv adds variables to the environment of the run.
+func (u user) startJobWithEnv(env []string, node *cluster.Sidecar, scope, script string, flags ...string) *job {
+	u.t.Helper()
 	args := append([]string{"run", "--socket", node.Socket, "--scope", scope}, flags...)
 	j := &job{t: u.t, cmd: exec.Command(u.command.forgeyard(), append(args, "--", "sh", "-ec", script)...)}
+	j.cmd.Env = append(os.Environ(), env...)
 	in, err := j.cmd.StdinPipe()
 	require.NoError(u.t, err)
 	out, theirs, err := os.Pipe()

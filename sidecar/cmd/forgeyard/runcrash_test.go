@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,17 +43,18 @@ func TestCrash_BlocksNothingOnlyIfAllWasRead(t *testing.T) {
 		serve   func(*testing.T, net.Conn)
 		unknown int
 	}{
-		"nothing sent":        {},
-		"a nested crash":      {script: nestedCrash},
-		"a write":             {script: post + readsResponse, serve: respondWith("HTTP/1.1 204 No Content\r\n\r\n")},
-		"a write that failed": {script: post + readsResponse, serve: respondWith("HTTP/1.1 503 Busy\r\nContent-Length: 0\r\n\r\n")},
-		"a read that hangs":   {script: get, serve: respondWith("")},
+		"nothing sent":                {},
+		"a nested crash":              {script: nestedCrash},
+		"an idle step that is killed": {script: cancelledStep},
+		"a write":                     {script: post + readsResponse, serve: respondWith("HTTP/1.1 204 No Content\r\n\r\n")},
+		"a write that failed":         {script: post + readsResponse, serve: respondWith("HTTP/1.1 503 Busy\r\nContent-Length: 0\r\n\r\n")},
+		"a read that hangs":           {script: get, serve: respondWith("")},
 
 		"a write that hangs":    {script: post, serve: respondWith(""), unknown: 2},
 		"a part of a response":  {script: post + readsResponse, serve: respondWith("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n"), unknown: 1},
 		"another protocol":      {script: startRemoteWork, serve: serveLikeSSH, unknown: 1},
 		"a declared effect":     {script: `"$0" effect --provider git --operation push -- true; `, unknown: 1},
-		"a step that is killed": {script: cancelledStep, unknown: 2},
+		"a step that is killed": {script: post + readsResponse + `exec 3>&-; ` + cancelledStep, serve: respondWith("HTTP/1.1 204 No Content\r\n\r\n"), unknown: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -92,12 +92,7 @@ func TestCrash_BlocksAfterAContainerEngineWithoutAFence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := sidecartest.Start(t, neverBlocked())
-			path := filepath.Join(filepath.Dir(s.Socket), "engine.sock")
-			engine, err := net.Listen("unix", path)
-			require.NoError(t, err)
-			defer engine.Close()
-			go func() { _ = http.Serve(engine, http.NotFoundHandler()) }() // it ends with the listener
-			p := startRunBy(t, []string{"env", "DOCKER_HOST=unix://" + path}, s.Socket, []string{"--confine"}, command...)
+			p := startRunBy(t, []string{"env", serveEngine(t, s, http.NotFound)}, s.Socket, []string{"--confine"}, command...)
 			p.end()
 			receipt := released(t, s)
 			require.Equal(t, 1, receipt.Unknown, p.stderr())

@@ -40,6 +40,8 @@
 //
 //   - A script gets the same results as it does unconfined, or the script guide says otherwise (e2e/suites/confine).
 //   - No write passes as a lookup (TestResolver_PassesOnLookupsAndNoUpdate).
+//   - A confined job reaches a container engine without a fence only after the sidecar has stored that
+//     (TestSocketCall_PassesUnfencedOnlyAfterTheSidecarHasStoredThat).
 //   - The default fence never claims to have seen each write (TestIsAllFenced_IsFalseUnderTheDefaultFence).
 //   - A server of such a job sees the address of its client (TestFence_ShowsAServerTheAddressOfAClientOnAnotherMachine).
 //   - Under --confine, a connection that has no provider fails, and the job's log names it once

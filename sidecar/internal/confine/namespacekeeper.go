@@ -152,6 +152,9 @@ func (n *Network) completeKeeper() error {
 	if err := n.awaitReady(); err != nil {
 		return err
 	}
+	if err := n.storeGapOfSetup(); err != nil {
+		return err
+	}
 	return n.setup.Send(control.Accepted, nil)
 }
 

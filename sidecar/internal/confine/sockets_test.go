@@ -68,12 +68,18 @@ type socketFixture struct {
 }
 
 func newSocketFixture(t *testing.T, isProvider bool) *socketFixture {
+	return newSocketFixtureWith(t, isProvider, func(*Network) {})
+}
+
+// newSocketFixtureWith calls change before the network serves a connection.
+func newSocketFixtureWith(t *testing.T, isProvider bool, change func(*Network)) *socketFixture {
 	dir := newShortFolder(t)
 	f := &socketFixture{t: t, log: make(chan string, 100), engine: sidecartest.StartEngine(t)}
 	f.inside, f.sidecar = listenUnix(t, dir+"/inside"), listenUnix(t, dir+"/sidecar")
 	var err error
 	f.Network, err = newNetwork(Config{Socket: dir + "/sidecar", Clock: clock.System(), Say: func(format string, args ...any) { f.log <- fmt.Sprintf(format, args...) }})
 	require.NoError(t, err)
+	change(f.Network)
 	unix.Close(f.plan.FD)
 	t.Cleanup(f.Close)
 	f.settleTimeout = waitTimeout

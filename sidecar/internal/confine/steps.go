@@ -81,7 +81,10 @@ func checkNestedRun(cfg Config, hasGateway bool, sshErr error) error {
 		return &RefusedError{text: notStartedPrefix + "it may use a connect:// provider, " +
 			"but the confined job around it can reach no host. The log of that job names the cause and its cure"}
 	}
-	return checkSSHWrapper(sshErr, providers.HasConnectProvider, cfg.sayGap)
+	if err := checkSSHWrapper(sshErr, providers.HasConnectProvider, cfg.sayGap); err != nil || sshErr == nil {
+		return err
+	}
+	return newSidecarClient(cfg).storeBypassBeforeStart(context.Background())
 }
 
 // runSteps runs in the namespace. It returns a RefusedError after the first required step that fails.

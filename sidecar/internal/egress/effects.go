@@ -198,6 +198,7 @@ func (l *RunningEffect) listRecords() []record {
 func (l *RunningEffect) MarkUnsent() {
 	for _, r := range l.listRecords() {
 		r.lease.AddSentWrites(-1)
+		l.effects.Journal.MarkSentNoWrite(r.effect.ID)
 	}
 }
 

@@ -42,6 +42,8 @@ func (r *record) Refuse(_ effect.Effect, code string) { r.refused = append(r.ref
 
 func (*record) MarkOnlyReads(string) {}
 
+func (*record) MarkSentNoWrite(string) {}
+
 func (*record) MarkUnknownCause(string, effect.UnknownCause) {}
 
 func (*record) MarkWriteLeft(string) {}

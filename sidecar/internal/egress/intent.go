@@ -30,6 +30,7 @@ type Journal interface {
 	Begin(ctx context.Context, e effect.Effect) error
 	MarkComplete(ctx context.Context, id string) error
 	MarkOnlyReads(id string)
+	MarkSentNoWrite(id string)
 	MarkJudgedByJob(id, hold string)
 	MarkUnknownCause(id string, cause effect.UnknownCause)
 	MarkWriteLeft(id string)
@@ -66,6 +67,7 @@ type Intents struct {
 func (i Intents) beginAll(ctx context.Context, records []record, check func() *gate.Refusal) *gate.Refusal {
 	settleUnsent := func(why string) {
 		for _, r := range records {
+			i.Journal.MarkSentNoWrite(r.effect.ID)
 			i.Journal.Settle(r.effect.ID, effect.Failed, "not-sent: "+why, 0)
 		}
 	}

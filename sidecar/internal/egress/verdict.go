@@ -21,7 +21,7 @@ type Verdict struct {
 	IsJudgedByJob  bool // a success of the job settles it. Never set it if the sidecar has cut the stream
 	WasStalled     bool // an outage may have ended it, so a failure of the job makes it unknown
 	WasRead        bool // the sidecar has read each request, and the response to each write. Set it only at the end
-	HadOnlyReads   bool // it has sent requests, and each was a read. Set it only at the end
+	HadOnlyReads   bool // it has sent requests, and each was a read. Before the end, it needs HasNoOpenWrite
 }
 
 // EndWithVerdict is End for a stream.
@@ -53,7 +53,7 @@ func (l *RunningEffect) markRecord(r record, v Verdict) {
 		journal.MarkStalled(r.effect.ID)
 	}
 	if v.HadOnlyReads {
-		r.lease.CountAsRead()
+		journal.MarkSentNoWrite(r.effect.ID)
 	}
 	if v.WasRead {
 		r.lease.AddUnreadWrites(-1)

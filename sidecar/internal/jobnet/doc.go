@@ -14,7 +14,8 @@
 // to that. Package forward is the sidecar's side.
 //
 // Each run sends "POST /release-file" once, and gets the descriptor of a file of package storedrelease.
-// A run with --confine also sends "POST /confinement", with a ConfinementReport.
+// A run with --confine also sends "POST /confinement", with a ConfinementReport. It sends "POST /bypass" before
+// its job can act without the sidecar.
 //
 // # Guarantees
 //

@@ -44,6 +44,22 @@ type ConfinementReport struct {
 	Error string `json:"error,omitempty"` // empty: the command is confined
 }
 
+// The words of the exchange in which a run says that its confined job gets a way around the sidecar.
+const (
+	BypassPath     = "/bypass"
+	BypassProtocol = "forgeyard-bypass"
+)
+
+// BypassReport names a hold of that run.
+type BypassReport struct {
+	HoldKey string `json:"hold_key"`
+}
+
+// BypassResponse comes when the report is durable, or has failed.
+type BypassResponse struct {
+	Error string `json:"error,omitempty"`
+}
+
 // The words of the exchange in which a run leaves a socket for the sidecar to close. It gets no response.
 const (
 	DiscardPath     = "/discard"

@@ -61,6 +61,18 @@ func ReportConfinement(ctx context.Context, socket string, report ConfinementRep
 	return s.Close()
 }
 
+// ReportBypass sends a BypassReport once.
+func ReportBypass(ctx context.Context, socket, holdKey string) (response BypassResponse, _ error) {
+	s, err := OpenUpgraded(ctx, socket, BypassPath, BypassProtocol, BypassReport{HoldKey: holdKey})
+	if err != nil {
+		return response, err
+	}
+	defer s.Close()
+	defer context.AfterFunc(ctx, func() { s.Close() })()
+	err = s.Receive(&response)
+	return response, err
+}
+
 // DiscardSocket closes a socket, and lets the sidecar have the last reference. The last close of a packet socket
 // waits about 10 ms for the kernel, which would delay the end of each run.
 func DiscardSocket(ctx context.Context, sidecar string, socket Socket) {

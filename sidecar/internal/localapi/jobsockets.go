@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -67,6 +68,27 @@ func (v *service) serveConfinementReport(_ context.Context, conn epipeIgnoringCo
 	if err := run.Receive(&report); err == nil {
 		v.s.cfg.SetJobError(report.Error, v.s.cfg.Clock.Boot())
 	}
+}
+
+// serveBypassReport does not respond while the sidecar stops, so that the run asks the next one.
+func (v *service) serveBypassReport(ctx context.Context, conn epipeIgnoringConn) {
+	run := &jobnet.Stream{UnixConn: conn.UnixConn}
+	var report jobnet.BypassReport
+	if err := run.Receive(&report); err != nil {
+		return
+	}
+	key, _, err := v.findCallerTerm(ctx, report.HoldKey)
+	if err == nil {
+		err = v.s.cfg.Keeper.ReportBypass(ctx, key)
+	}
+	if errors.Is(err, keeper.ErrStopped) || ctx.Err() != nil {
+		return
+	}
+	var response jobnet.BypassResponse
+	if err != nil {
+		response.Error = err.Error()
+	}
+	_ = run.Send(response) // the run asks again
 }
 
 // serveDiscard reads until the run has closed the stream. Receive closes the socket that comes with a message.

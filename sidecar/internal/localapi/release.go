@@ -110,6 +110,7 @@ func parseEnding(r *pb.LocalReleaseRequest) (node.Ending, error) {
 		NoWait:      r.GetNoWait(),
 		Result:      result,
 		Crashed:     r.GetCrashed(),
+		Killed:      r.GetKilledAt() != nil,
 		Bypassed:    r.GetBypassed(),
 		RemoteEnded: r.GetRemoteEnded(),
 	}, err

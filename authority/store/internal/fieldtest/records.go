@@ -201,7 +201,7 @@ func (b bench) loadEffect(e lease.Evidence) (lease.Evidence, error) {
 func JournalOnly() Reasons {
 	return WithReason("only the journal of its sidecar decides by it",
 		"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats", "Effect.Incomplete", "Effect.CopyOf",
-		"Effect.OnlyReads", "Effect.JudgedBy", "Effect.SavedProbe", "Effect.WriteLeftAt",
+		"Effect.OnlyReads", "Effect.SentNoWrite", "Effect.JudgedBy", "Effect.SavedProbe", "Effect.WriteLeftAt",
 		"Effect.Container", "Effect.EngineSocket", "Effect.Steps")
 }
 

@@ -566,7 +566,10 @@ type HoldRequest struct {
 	// A sidecar that lacks that hold ignores it.
 	FencedBy string `protobuf:"bytes,1052,opt,name=fenced_by,json=fencedBy,proto3" json:"fenced_by,omitempty"`
 	// The user has chosen a lock without a fence. No hold of the job then gets lacked_fence.
-	LockOnly      bool `protobuf:"varint,1053,opt,name=lock_only,json=lockOnly,proto3" json:"lock_only,omitempty"`
+	LockOnly bool `protobuf:"varint,1053,opt,name=lock_only,json=lockOnly,proto3" json:"lock_only,omitempty"`
+	// With confined: the caller is a `forgeyard run` that lets the sidecar store each way around it, before the job can
+	// use that. Without it, only a release can say that the job had none. Other programs leave it unset.
+	ReportsBypass bool `protobuf:"varint,1054,opt,name=reports_bypass,json=reportsBypass,proto3" json:"reports_bypass,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -898,6 +901,13 @@ func (x *HoldRequest) GetFencedBy() string {
 func (x *HoldRequest) GetLockOnly() bool {
 	if x != nil {
 		return x.LockOnly
+	}
+	return false
+}
+
+func (x *HoldRequest) GetReportsBypass() bool {
+	if x != nil {
+		return x.ReportsBypass
 	}
 	return false
 }
@@ -1536,6 +1546,7 @@ type LocalReleaseRequest struct {
 	// The job of a confined run has used a socket that the sidecar does not see, such as that of Docker.
 	Bypassed bool `protobuf:"varint,1010,opt,name=bypassed,proto3" json:"bypassed,omitempty"`
 	// When the command was killed. A plain HTTP write that had no response then counts as cut, and not as given up.
+	// The exit code 141 counts as a kill only with this field.
 	KilledAt *timestamppb.Timestamp `protobuf:"bytes,1006,opt,name=killed_at,json=killedAt,proto3" json:"killed_at,omitempty"`
 	// The remote work of the hold has ended, as in WorkRequest. Without that, such a hold ends as if its caller had died.
 	RemoteEnded bool `protobuf:"varint,1011,opt,name=remote_ended,json=remoteEnded,proto3" json:"remote_ended,omitempty"`
@@ -3614,7 +3625,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
-	"\x13TakeOfflineResponse\"\xba\v\n" +
+	"\x13TakeOfflineResponse\"\xe2\v\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -3661,7 +3672,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bfrom_cli\x18\x9a\b \x01(\bR\afromCli\x12\x17\n" +
 	"\x06fenced\x18\x9b\b \x01(\bR\x06fenced\x12\x1c\n" +
 	"\tfenced_by\x18\x9c\b \x01(\tR\bfencedBy\x12\x1c\n" +
-	"\tlock_only\x18\x9d\b \x01(\bR\blockOnlyB\x13\n" +
+	"\tlock_only\x18\x9d\b \x01(\bR\blockOnly\x12&\n" +
+	"\x0ereports_bypass\x18\x9e\b \x01(\bR\rreportsBypassB\x13\n" +
 	"\x11_expected_version\"\x9c\x01\n" +
 	"\aHoldAsk\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +

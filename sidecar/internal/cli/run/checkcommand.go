@@ -67,7 +67,7 @@ func (r *checkRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 		err = &checkError{scope: hold.Scope(), why: r.flags.fence.describeError(refusal)}
 	}
 	closeFiles()
-	if err == nil && isKilledExitCode(end.Code) && !runner.recordUnknownOutcome(ctx, wrap.DescribeExitCode(end.Code)) {
+	if err == nil && end.countsAsKill(end.Code) && !runner.recordUnknownOutcome(ctx, wrap.DescribeExitCode(end.Code)) {
 		end.skipsRelease = true
 	}
 	result := judgeCommand(end)

@@ -24,6 +24,8 @@ type commandEnd struct {
 	hasCrashed bool
 	// mayHaveBypassed is true if the command has not succeeded, and may have bypassed the sidecar.
 	mayHaveBypassed bool
+	// isOutputRead is true if the output of the run still had its reader at the end of the command.
+	isOutputRead bool
 	// skipsRelease is true if the run must end without a release, although the watcher has not killed the command.
 	skipsRelease bool
 	// result goes into the history of the scope.
@@ -75,4 +77,12 @@ func isKilledExitCode(code int) bool {
 	n := code - shell.ExitOfSignal
 	_, asked := wrap.DescribeStopSignal(syscall.Signal(n))
 	return 0 < n && n <= lastSignal && !asked
+}
+
+// countsAsKill is isKilledExitCode, except for a SIGPIPE from the script itself, as from `| head` under pipefail.
+func (e commandEnd) countsAsKill(code int) bool {
+	if code == shell.CodeOfSignal(syscall.SIGPIPE) {
+		return !e.isOutputRead
+	}
+	return isKilledExitCode(code)
 }

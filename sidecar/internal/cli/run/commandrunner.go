@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/leftover"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
@@ -60,7 +61,7 @@ func (r *commandRunner) run(ctx context.Context) (commandEnd, error) {
 		end.mayHaveBypassed = !r.network.isAllFenced(ctx)
 		r.network.reportNamespacesAfterFailure()
 	}
-	if !end.hasLostHold() && isKilledExitCode(end.CodeOfWork()) {
+	if !end.hasLostHold() && end.countsAsKill(end.CodeOfWork()) {
 		hasExitedByItself := end.Verdict == nil && !end.WasKilled && !end.WasCancelled
 		keepsFailures := r.flags.keepOnFailure.Time > 0 // the block keeps the state
 		end.hasCrashed = hasExitedByItself && !keepsFailures && !end.mayHaveBypassed
@@ -181,7 +182,12 @@ func (r *commandRunner) watchCommand(g *supervise.Group) commandEnd {
 	if r.app.Socket != r.outerSocket { // one sidecar tells all leases of the job itself
 		w.ReportCancelToOuterHolds(r.app, r.outerSocket)
 	}
-	return commandEnd{Ending: w.Ending(g.Code()), drainResult: drained, wasSudoRefused: toolwrap.WasSudoRefused(r.network.sshFolder)}
+	return commandEnd{
+		Ending:         w.Ending(g.Code()),
+		drainResult:    drained,
+		wasSudoRefused: toolwrap.WasSudoRefused(r.network.sshFolder),
+		isOutputRead:   shell.IsOutputRead(),
+	}
 }
 
 // newWatcher is for a command that the sidecar knows of.

@@ -59,12 +59,12 @@ func (r releaseResult) notKeptError() error {
 func (r *releaser) releaseAfterCommand(ctx context.Context, end commandEnd) releaseResult {
 	switch {
 	case end.hasLostHold():
-		if !end.mayRelease() || isKilledExitCode(end.Code) {
+		if !end.mayRelease() || end.countsAsKill(end.Code) {
 			return releaseResult{}
 		}
 	case end.result.Status == lease.JobSucceeded:
 		return r.release(ctx, end, r.buildSuccessOptions()...)
-	case isKilledExitCode(end.CodeOfWork()):
+	case end.countsAsKill(end.CodeOfWork()):
 		if end.skipsRelease {
 			return releaseResult{}
 		}
@@ -181,7 +181,7 @@ func (r *releaser) withEndOfCommand(end commandEnd) client.Ending {
 		r.withRemoteEnd(request)
 		request.Crashed = end.hasCrashed
 		request.Bypassed = r.flags.fence.isConfined() && end.mayHaveBypassed
-		if isKilledExitCode(end.Code) {
+		if end.countsAsKill(end.Code) {
 			request.KilledAt = wire.ToTime(end.ExitedAt)
 		}
 		client.CancelledAt(end.CancelTimes...)(request)

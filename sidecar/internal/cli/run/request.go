@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 )
 
 // scopeRequest is a request to the authority, read from the flags.
@@ -108,6 +109,9 @@ func (f *runFlags) commandOptions() []client.Option {
 	switch f.fence {
 	case confined:
 		options = append(options, client.Confined())
+		if !control.IsConfined() { // otherwise the network is that of the run around this one
+			options = append(options, client.ReportsBypass())
+		}
 	case defaultFence:
 		options = append(options, client.Fenced())
 	case lockOnly:

@@ -133,11 +133,11 @@ func (r *commandRunner) runRemoteCommand() (commandEnd, error) {
 	if !end.WasStarted {
 		return commandEnd{}, describeUnstarted(*end, w.Verdict())
 	}
-	ending := w.Ending(end.Code)
-	if isKilledExitCode(ending.CodeOfWork()) {
+	ended := commandEnd{Ending: w.Ending(end.Code), isOutputRead: end.IsOutputRead}
+	if ended.countsAsKill(ended.CodeOfWork()) {
 		r.reportRemoteEnd()
 	}
-	return commandEnd{Ending: ending}, nil
+	return ended, nil
 }
 
 // endSilentJob is for a job whose permits are all over. The run does not release the hold, because its end also cuts

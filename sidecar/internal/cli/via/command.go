@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/stoprule"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
 const (
@@ -114,6 +115,7 @@ func (c *command) noteState(state groupState, now time.Duration) {
 	}
 	c.exitedAt = now
 	c.end.Code = state.code
+	c.end.IsOutputRead = state.code == shell.CodeOfSignal(syscall.SIGPIPE) && shell.IsOutputRead()
 	c.ownCode = state.ownCode
 	if state.code == exitKilled && now >= c.permit.killAt { // by the watchdog
 		c.noteExpiry()

@@ -87,6 +87,14 @@ func TestCommand_EndsOnlyWithItsLastProcess(t *testing.T) {
 	}
 }
 
+func TestCommand_SaysThatItsOutputIsReadAfterASIGPIPE(t *testing.T) {
+	t.Parallel()
+	c, g, _ := startCommand()
+	g.state = groupState{hasExited: true, code: 141, isEmpty: true}
+	c.endWhatIsDue(pingedAt)
+	require.Equal(t, End{Code: 141, IsOutputRead: true}, c.end)
+}
+
 func TestCommand_FailsIfItLeavesUnfinishedWork(t *testing.T) {
 	t.Parallel()
 	c, g, stops := startCommand()

@@ -80,6 +80,8 @@ type End struct {
 	StartError string `json:"start_error,omitempty"`
 	// Code is the exit code as a POSIX shell would have it.
 	Code int `json:"code"`
+	// IsOutputRead is true if Code is that of SIGPIPE, and the output of the job still had its reader.
+	IsOutputRead bool `json:"output_read,omitempty"`
 	// WasTerminated is true if the command got TERM because of its permit.
 	WasTerminated bool `json:"terminated,omitempty"`
 	WasKilled     bool `json:"killed,omitempty"`

@@ -163,7 +163,7 @@ func (r *readMarker) Read(b []byte) (int, error) {
 	isReading := c.observer.noteHTTPRequests(b[:n])
 	switch {
 	case isReading && !r.isMarked:
-		c.life.Mark(egress.Verdict{HasNoOpenWrite: true})
+		c.life.Mark(egress.Verdict{HasNoOpenWrite: true, HadOnlyReads: c.observer.hadOnlyReads()})
 		c.life.AppendOutcome()
 	case !isReading && r.isMarked:
 		if err := c.life.MarkComplete(); err != nil {

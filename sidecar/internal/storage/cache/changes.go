@@ -20,7 +20,7 @@ func (c *Cache) Load() (node.Stored, error) {
 	s.Session, errs[1] = c.LoadSession()
 	s.Holds, errs[2] = readBucket[node.HoldRecord](c, bucketHolds, "hold")
 	s.Waiting, errs[3] = readBucket[node.WaitingRecord](c, bucketWaiting, "request")
-	s.Covers, errs[4] = c.Covers()
+	s.Covers, s.HasStartMarker, errs[4] = c.loadCovers()
 	s.Results, errs[5] = readBucket[node.LeaseResult](c, bucketResults, "result")
 	s.Uses, errs[6] = readBucket[node.UseRecord](c, bucketUses, "use")
 	return s, errors.Join(errs[:]...)
@@ -125,6 +125,8 @@ func (b *batch) addChange(change node.Change) error {
 		return b.put(bucketWaiting, c.Request, change)
 	case node.Cover:
 		return b.put(bucketCovers, c.Lease, change)
+	case node.StartMarker:
+		return b.put(bucketCovers, keyStartMarker, startMarker{Lease: keyStartMarker})
 	case node.LeaseResult:
 		return b.put(bucketResults, c.Lease, change)
 	case node.UseRecord:

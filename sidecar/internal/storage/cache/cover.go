@@ -32,6 +32,29 @@ func createMissingCovers(tx *bbolt.Tx) error {
 	})
 }
 
+// startMarker is node.StartMarker, stored as the cover of a lease that has ended long ago.
+//
+// Peer 0.9: it deletes such a cover with its first write, before it serves a job. It would keep any other record.
+type startMarker struct {
+	Lease string `json:"lease"`
+}
+
+const keyStartMarker = "start-marker"
+
+// Covers returns the stored covers.
 func (c *Cache) Covers() ([]node.Cover, error) {
-	return readBucket[node.Cover](c, bucketCovers, "cover")
+	covers, _, err := c.loadCovers()
+	return covers, err
+}
+
+func (c *Cache) loadCovers() (covers []node.Cover, hasStartMarker bool, err error) {
+	all, err := readBucket[node.Cover](c, bucketCovers, "cover")
+	for _, cover := range all {
+		if cover.Lease == keyStartMarker {
+			hasStartMarker = true
+		} else {
+			covers = append(covers, cover)
+		}
+	}
+	return covers, hasStartMarker, err
 }

@@ -1,0 +1,4 @@
+package shell
+
+// IsOutputRead is always true, because Windows has no SIGPIPE.
+func IsOutputRead() bool { return true }
