@@ -27,6 +27,8 @@ func resetGuards() []mutant {
 		{"a host is not dead after an outage", hostWatch, " || w.observedAt.Sub(w.watchedSince) < hostTimeout", "", hostTests},
 		{"an authority that no node reaches closes no device", sweeper, "c.hosts.WasAuthorityReachable() && ", "", story("device-outlasts-an-outage")},
 		{"FC-82: a lift during a data loss is followed by a reset", due, "c.Scope.State == Blocked && !c.Scope.wasGranted()", "false", storyBreaks("device-undrained-during-a-data-loss", "FC-82")},
+		{"a declared hook outlasts a failover", "authority/internal/engine/declarations.go", "if !lacksHooks {", "if lacksHooks || !lacksHooks {",
+			storyBreaks("failover-loses-the-declaration-of-a-hook", "FC-82")},
 		{"a use without a hook needs a reset", due, "return l.isTouchedSinceReset(how.hook)", "return false", storyBreaks("device-used-on-a-node-without-a-hook", "FC-82")},
 		{"a reopening is no reset", due, "l.Purpose == Reconcile && c.Scope.State != Open", "l.Purpose == Reconcile", storyBreaks("device-reopened-after-a-failed-reset", "FC-82")},
 		{"a reset follows a drain by its epoch", "shared/lease/reset.go", "case l.standsInForTouch():", "case false:", storyBreaks("reset-after-a-drain-and-a-clock-step", "I9")},

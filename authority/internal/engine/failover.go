@@ -165,6 +165,9 @@ func (e *Engine) checkIn(ctx context.Context, seen store.Roster) (store.Roster, 
 	if _, err := e.restrictions.mergeJoinTokens(ctx); err != nil {
 		return seen, fmt.Errorf("check in after a failover: %w", err)
 	}
+	if err := e.rewriteDeclarations(ctx); err != nil {
+		return seen, fmt.Errorf("check in after a failover: %w", err)
+	}
 	m := e.members
 	after := seen
 	lostDomains := e.domains.Last().Domains != seen.Domains || e.domains.Stale(seen.Generation)

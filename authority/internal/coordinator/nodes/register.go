@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/recovery"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -145,7 +146,7 @@ func (c *Coordinator) commitRegistration(ctx context.Context, r registration, no
 			return c.refuseNode(r.caller, refusal, err)
 		}
 		// Only now: a second process under the node's name must not replace the hooks of the first.
-		if err := c.cfg.ResetHooks.Declare(ctx, node, r.hooks); err != nil {
+		if err := c.declareHooks(ctx, r, node); err != nil {
 			return lease.Answer{}, false, err
 		}
 		if len(node.ResetHooks) > 0 { // A process that only reconnects seldom needs a commit.
@@ -153,6 +154,19 @@ func (c *Coordinator) commitRegistration(ctx context.Context, r registration, no
 		}
 	}
 	return a, replayed, nil
+}
+
+// declareHooks lets a change of the hooks outlast a failover.
+func (c *Coordinator) declareHooks(ctx context.Context, r registration, node store.Node) error {
+	generation := c.cfg.Engine.History().Generation
+	if err := c.cfg.ResetHooks.Declare(ctx, node, r.hooks); err != nil {
+		return err
+	}
+	if slices.Equal(r.hooks, node.ResetHooks) {
+		return nil
+	}
+	hooks := store.DeclaredHooks{Node: node.Name, Tenants: node.Tenants, Hooks: r.hooks}
+	return c.cfg.Engine.LogDeclaration(generation, recovery.Declaration{Visit: r.visit, Hooks: hooks, At: node.SeenAt})
 }
 
 func (c *Coordinator) handleNodeConflict(ctx context.Context, caller Caller, detail string) {

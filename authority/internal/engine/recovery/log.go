@@ -57,6 +57,8 @@ type Log struct {
 	sets      map[string]stamped[uint64]      // by session: the highest version that a node has fetched
 	claims    map[string]stamped[lease.Lease] // by id: leases that a commit without a response may have made live
 	decisions []stamped[NodeDecision]
+	// declarations are in no check-in. The replica writes them again by itself.
+	declarations map[string]stamped[Declaration] // by store.NodeKey
 }
 
 type entry struct {
@@ -114,12 +116,26 @@ func (l *Log) RecordNodeDecision(d NodeDecision, at boottime.Instant) {
 	l.decisions = append(l.decisions, stamped[NodeDecision]{d, at})
 }
 
+// RecordDeclaration records a declaration that the store has acknowledged.
+func (l *Log) RecordDeclaration(d Declaration, at boottime.Instant) {
+	putInMap(&l.declarations, store.NodeKey(d.Visit.Node, d.Visit.Tenants), stamped[Declaration]{d, at})
+}
+
+// ListDeclarations returns the last declaration of each node.
+func (l *Log) ListDeclarations() (all []Declaration) {
+	for _, key := range slices.Sorted(maps.Keys(l.declarations)) {
+		all = append(all, l.declarations[key].value)
+	}
+	return all
+}
+
 // RecordSweep records the commits that the replica has reached, so that the log of an idle replica
 // ages too.
 func (l *Log) RecordSweep(commits int64, at boottime.Instant) {
 	l.appendEntry(entry{number: commits, at: at})
 	maps.DeleteFunc(l.sets, func(_ string, s stamped[uint64]) bool { return at.Sub(s.at) > unnumberedKept })
 	maps.DeleteFunc(l.claims, func(_ string, s stamped[lease.Lease]) bool { return at.Sub(s.at) > unnumberedKept })
+	maps.DeleteFunc(l.declarations, func(_ string, s stamped[Declaration]) bool { return at.Sub(s.at) > unnumberedKept })
 	l.decisions = slices.DeleteFunc(l.decisions, func(s stamped[NodeDecision]) bool { return at.Sub(s.at) > unnumberedKept })
 }
 

@@ -55,3 +55,20 @@ func ListRemovals(lost []Lost) (all []NodeDecision) {
 	}
 	return all
 }
+
+// Declaration is a change of the reset hooks of a node, with the visit that has brought it.
+type Declaration struct {
+	Visit store.Visit
+	Hooks store.DeclaredHooks
+	At    time.Time // of the visit, by the store's clock
+}
+
+// FindLoss reports what the nodes of its name lack of d. A later visit has brought hooks of its own.
+func (d Declaration) FindLoss(named []store.Node) (lacksNode, lacksHooks bool) {
+	i := slices.IndexFunc(named, func(n store.Node) bool { return n.Of(d.Visit.Tenants) })
+	if i < 0 {
+		return true, true
+	}
+	hasLaterVisit := named[i].SeenAt.After(d.At)
+	return false, !hasLaterVisit && !slices.Equal(named[i].ResetHooks, d.Hooks.Hooks)
+}
