@@ -11,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 func TestOnlyAnAncestorMayBeWatchedAcrossUsers(t *testing.T) {
@@ -45,6 +44,6 @@ func TestFindJobSteps_HasNoRootBehindARelay(t *testing.T) {
 	direct := context.WithValue(t.Context(), peerKey{}, selfPeer())
 	relayed := withClientPID(direct, os.Getpid()+1)
 
-	require.Equal(t, os.Getppid(), findJobSteps(direct, ownership.Job{}, int32(os.Getppid())).RootPID)
-	require.Zero(t, findJobSteps(relayed, ownership.Job{}, int32(os.Getppid())).RootPID)
+	require.Equal(t, os.Getppid(), findJobSteps(direct, "", int32(os.Getppid())).RootPID)
+	require.Zero(t, findJobSteps(relayed, "", int32(os.Getppid())).RootPID)
 }
