@@ -73,7 +73,7 @@ func StartIfNeeded(ctx context.Context, a *cli.App, r Request) error {
 		Helper: &stepstop.Helper{Job: r.Job, Steps: stepstop.DescribeSteps(root, self, r.Job)},
 	}
 	if t.Helper.Steps.IsRootForeign && root.PID != 1 {
-		a.Say("warning: %s is neither the script nor the runner of this job. If the lease ends early, only the processes below it that have this job's FORGEYARD_JOB_ID are stopped",
+		a.Say("warning: %s is neither the script nor the runner of this job. If the lease ends early, it is stopped only while it runs a command with this job's FORGEYARD_JOB_ID. Pass the script's $$",
 			observe.FormatNames([]int{root.PID}))
 	}
 	for _, key := range r.HoldKeys {
