@@ -44,8 +44,9 @@ func proofRules() []mutant {
 		{"a job without a write leaves no result", "sidecar/node/results.go", "if n.proofs.hasSentNoWrite(id) {", "if false {", unit + "LeavesNoResult"},
 		{"a killed command without a write leaves nothing", "sidecar/node/quiescence.go", "if isEndedCommand && ", "if false && isEndedCommand && ",
 			storyBreaks("idle-job-loses-its-power", "idle")},
-		{"a killed command needs the proof for its whole job", "sidecar/node/quiescence.go", "n.proofs.hasJobSentNoWrite(h)", "n.proofs.hasSentNoWrite(h.lease)",
+		{"a killed command needs the proof for its whole job", "sidecar/node/proofs.go", "hasRebooted && n.hasJobSentNoWrite(h)", "hasRebooted && n.hasSentNoWrite(h.lease)",
 			unit + "OfAKilledStep"},
+		{"a killed run needs a reboot", "sidecar/node/proofs.go", "return hasRebooted && ", "return (hasRebooted || true) && ", unit + "SparesOnly"},
 		{"killed work of a program stays unknown", "sidecar/node/quiescence.go", ":= h.request.Binding.Supervised && e.IsKilledCommand()", ":= true", unit + "SparesOnly"},
 	}
 }

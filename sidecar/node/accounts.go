@@ -29,6 +29,9 @@ func (n *accounts) startCover(h *hold) Cover {
 	c := Cover{Lease: h.lease, Scope: h.term.Scope, Epoch: h.term.Epoch, Journal: n.cfg.Journal, At: n.now.Wall}
 	c.SetGeneration = n.versions.Applied.Generation
 	c.Bypass = n.proofs.chooseBypass(h)
+	if c.Bypass != BypassUnknown {
+		c.BootID = n.cfg.BootID
+	}
 	n.covers[c.Lease] = c
 	return c
 }

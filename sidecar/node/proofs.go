@@ -50,6 +50,13 @@ func (n *proofs) hasJobSentNoWrite(h *hold) bool {
 	return n.hasSentNoWrite(h.lease) && !h.request.hasHoldInJob(mayHaveWritten)
 }
 
+// hasKilledRunLeftNothing needs a reboot too. No run sees a connection to a daemon of its machine that is no provider,
+// and such a daemon goes on with the request of a killed client.
+func (n *proofs) hasKilledRunLeftNothing(h *hold) bool {
+	hasRebooted := n.accounts.covers[h.lease].BootID != n.cfg.BootID
+	return hasRebooted && n.hasJobSentNoWrite(h)
+}
+
 // chooseBypass returns the Bypass for a new cover of h. A request inside a confined run is in the network of that
 // run, which reports for both.
 func (n *proofs) chooseBypass(h *hold) Bypass {

@@ -1,6 +1,8 @@
 package node_test
 
 import (
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -90,22 +92,32 @@ func TestProof_TakesOnlyAReleaseThatWouldKnowOfABypass(t *testing.T) {
 	}
 }
 
-func TestProof_SparesOnlyACommandWhoseProcessesAreKnown(t *testing.T) {
+func rebootWithCovers(b *testBed, _ ownership.Key) {
+	b.stored.Covers = slices.Collect(maps.Values(b.covers))
+	b.stored.HasStartMarker = true
+	b.cfg.BootID += "2"
+	b.restartNode()
+}
+
+func TestProof_SparesOnlyARunThatARebootHasEnded(t *testing.T) {
 	t.Parallel()
+	run := node.Binding{Stream: true, Work: "deploy", Supervised: true, PID: 10}
+	abandon := func(b *testBed, key ownership.Key) { b.applyEvent(node.Abandon{Hold: key}) }
 	for _, tt := range []struct {
 		name    string
 		binding node.Binding
+		end     func(*testBed, ownership.Key)
 		left    int
 	}{
-		{"a run", node.Binding{Stream: true, Work: "deploy", Supervised: true, PID: 10}, 0},
-		{"work that a program has named", node.Binding{Stream: true, Work: "flash"}, 1},
+		{"a run that a reboot ends", run, rebootWithCovers, 0},
+		{"a run that is killed", run, abandon, 1},
+		{"work that a program has named", node.Binding{Stream: true, Work: "flash"}, rebootWithCovers, 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			b := setupWithoutWrites(t)
 			key, _ := b.acquireWith(withBypassReports)
 			b.applyEvent(node.Attach{Hold: key, Binding: tt.binding})
-			b.applyEvent(node.Abandon{Hold: key})
-			require.True(t, b.hasPending(isRelease))
+			tt.end(b, key)
 			require.Len(t, b.leftEffects, tt.left)
 		})
 	}
@@ -170,8 +182,8 @@ func TestProof_OfAKilledStepNeedsEachLeaseOfItsJob(t *testing.T) {
 	written = l.ID
 	step, _ := b.acquireWith(withParent(run), withConfinement, withScope("db"))
 	b.attachCommand(step, 12)
-	b.applyEvent(node.Abandon{Hold: step})
-	require.Len(t, b.leftEffects, 1)
+	rebootWithCovers(b, step)
+	require.Len(t, b.leftEffects, 2)
 }
 
 func TestProof_OfANestedLeaseEndsWithABypassOfItsRun(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// A confined job that has sent nothing blocks nothing, however it ends, and whatever restarts. interruptions.go judges
-// the other direction: a job that may have written does not free its scope.
+// A confined job that has sent nothing blocks nothing, whatever restarts, unless its run is killed. interruptions.go
+// judges the other direction: a job that may have written does not free its scope.
 
 // NoteIdleRun notes that a confined `forgeyard run` has got g, and that its node can prove what it sends.
 func (g *Grant) NoteIdleRun() { g.remote.isIdle = true }

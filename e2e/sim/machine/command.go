@@ -114,7 +114,7 @@ func (j *Job) killCommand(gone func()) {
 	}
 	j.host.kernel.After(j.host.dice.UpTo(commandDies), func() {
 		j.host.notes.Say("the command of %s is killed", j)
-		j.noteKilledCommand()
+		j.noteKilledRun()
 		if j.pause.active && j.command.under != nil && j.host.clocks.hasPassed(j.pause.deadline) {
 			j.host.notes.Count(story.PausedKilled)
 		}

@@ -69,10 +69,10 @@ func TestProof_DecidesAboutARunThatIsKilled(t *testing.T) {
 	const usesEngine = `curl -s --unix-socket "${DOCKER_HOST#unix://}" http://engine/; `
 	for _, tt := range []struct {
 		name, script string
-		unknown      int
+		sentNoWrite  bool
 	}{
-		{"nothing sent", "", 0},
-		{"a container engine without a fence", usesEngine, 1},
+		{"nothing sent", "", true},
+		{"a container engine without a fence", usesEngine, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -82,8 +82,22 @@ func TestProof_DecidesAboutARunThatIsKilled(t *testing.T) {
 			require.Equal(t, "idle", p.hear(p.lines))
 			require.NoError(t, p.cmd.Process.Kill())
 			receipt := released(t, s)
-			require.Equal(t, tt.unknown, receipt.Unknown)
-			require.Equal(t, tt.unknown == 0, receipt.SentNoWrite)
+			require.Equal(t, 1, receipt.Unknown, "a daemon that the run does not see may still work")
+			require.Equal(t, tt.sentNoWrite, receipt.SentNoWrite)
 		})
 	}
+}
+
+func TestProof_EndsWithAnEngineThatStartsDuringTheJob(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	s := sidecartest.Start(t, neverBlocked())
+	engine := "DOCKER_HOST=unix://" + filepath.Join(filepath.Dir(s.Socket), "engine.sock")
+	p := startRunBy(t, []string{"env", engine}, s.Socket, []string{"--confine"}, "sh", "-c", thenIdle)
+	require.Equal(t, "idle", p.hear(p.lines))
+
+	require.Equal(t, engine, serveEngine(t, s, func(http.ResponseWriter, *http.Request) {}))
+	require.NoError(t, p.cmd.Process.Signal(syscall.SIGTERM))
+
+	require.False(t, released(t, s).SentNoWrite)
 }
