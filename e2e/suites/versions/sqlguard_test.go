@@ -55,6 +55,18 @@ func TestSQLGuard_IsInstalledOverEachRelease(t *testing.T) {
 	})
 }
 
+func TestSQLGuard_LetsARoleForBackupsReadWhatItAdds(t *testing.T) {
+	t.Parallel()
+	scripts := readReleasedGuards(t)
+	db := installOldGuard(t, scripts[len(scripts)-1].script)
+	require.NoError(t, db.run(`GRANT SELECT ON ALL TABLES IN SCHEMA forgeyard TO pg_monitor`))
+
+	require.NoError(t, db.run(postgres.Script()))
+
+	require.NoError(t, db.run(`SET LOCAL ROLE pg_monitor;
+		SELECT FROM forgeyard.fence_writer, forgeyard.retired_0, forgeyard.retired_15, forgeyard.retired_position`))
+}
+
 func TestSQLGuard_LetsOtherScopesWriteWhileItsInstallationWaits(t *testing.T) {
 	t.Parallel()
 	scripts := readReleasedGuards(t)

@@ -17,7 +17,10 @@
 -- Two installers at once would fail on each other's catalogue rows.
 DO $$ BEGIN PERFORM pg_advisory_xact_lock(hashtext('forgeyard.fence')); END $$;
 
-DO $$ BEGIN
+DO $$
+DECLARE
+	reader text;
+BEGIN
 	IF to_regnamespace('forgeyard') IS NULL THEN
 		CREATE SCHEMA forgeyard;
 	END IF;
@@ -56,6 +59,16 @@ DO $$ BEGIN
 			EXECUTE format('CREATE SEQUENCE forgeyard.retired_%s MINVALUE -9223372036854775808', i);
 		END LOOP;
 		CREATE SEQUENCE forgeyard.retired_position MINVALUE 0 MAXVALUE 15 CYCLE;
+		-- pg_dump fails for a role that cannot read one of these.
+		FOR reader IN
+			SELECT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END FROM pg_catalog.pg_class, aclexplode(relacl)
+			WHERE oid = 'forgeyard.fence_mark'::regclass AND privilege_type = 'SELECT'
+		LOOP
+			EXECUTE format('GRANT SELECT ON forgeyard.fence_writer, forgeyard.retired_position TO %s', reader);
+			FOR i IN 0..15 LOOP
+				EXECUTE format('GRANT SELECT ON forgeyard.retired_%s TO %s', i, reader);
+			END LOOP;
+		END LOOP;
 	END IF;
 END $$;
 GRANT USAGE ON SCHEMA forgeyard TO PUBLIC;
