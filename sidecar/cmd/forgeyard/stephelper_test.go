@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,6 +91,23 @@ func TestStepHelper_StopsTheStepBeforeTheNextJob(t *testing.T) {
 	c.requireSpared("cleanup")
 	c.awaitTraps("other")
 	require.Empty(t, c.readNotes("other"))
+}
+
+func TestStepHelper_EndsWithItsJobWhileTheSidecarIsDown(t *testing.T) {
+	t.Parallel()
+	c := newJobContainer(t)
+	job := c.start(c.enter(`until [ -e $DIR/end ]; do sleep 0.05; done &
+		"$FY" acquire --format shell --scope $S --for 1h --job-pid $! >/dev/null; echo acquired; wait`))
+	require.Equal(t, "acquired", job.hear(job.lines), job.stderr())
+	helper := c.requireOneHelper()
+	folder, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", helper))
+	require.NoError(t, err)
+	require.Equal(t, "/", folder)
+
+	c.sidecar.Stop()
+	require.NoError(t, os.WriteFile(filepath.Join(c.dir, "end"), nil, 0o600))
+
+	awaitGone(t, helper)
 }
 
 func TestStepHelper_SendsOneTermForTwoAcquires(t *testing.T) {

@@ -264,6 +264,18 @@ func TestAcquire_WarnsOfAWrongJobPID(t *testing.T) {
 	require.Contains(t, said, "process 2000000000 does not run")
 }
 
+func TestStepStop_SparesAShellThatIsOnlyTheRunner(t *testing.T) {
+	t.Parallel()
+	j := newStoppedJob(t, patientWithSteps())
+	runner := j.startWorkers(1, `
+		bash -c 'eval "$("$FY" acquire --format shell --scope $S --for 1h --job-pid $PPID)"; $WORK step exit; echo "the job goes on"' || true
+		echo "the runner goes on"`)
+
+	j.forceRelease()
+
+	require.Equal(t, "the runner goes on", runner.hear(runner.lines))
+}
+
 func TestStepStop_SparesASubshellOfAnotherJob(t *testing.T) {
 	t.Parallel()
 	j := newStoppedJob(t, patientWithSteps())

@@ -67,9 +67,13 @@ func StartIfNeeded(ctx context.Context, a *cli.App, r Request) error {
 		a.Say("warning: process %d does not run, or /proc hides it. If the lease ends early, no step below it is stopped", r.RootPID)
 		return nil
 	}
+	socket, err := filepath.Abs(r.Socket)
+	if err != nil {
+		return err
+	}
 	t := task{
 		ID:     rand.Text(),
-		Socket: r.Socket,
+		Socket: socket,
 		Helper: &stepstop.Helper{Job: r.Job, Steps: stepstop.DescribeSteps(root, self, r.Job)},
 	}
 	if t.Helper.Steps.IsRootForeign && root.PID != 1 {
@@ -120,6 +124,7 @@ func (t *task) start() error {
 	}
 	cmd := exec.Command(wrap.SelfExe, command)
 	cmd.Args[0] = "forgeyard"
+	cmd.Dir = "/" // it would keep the job's folder from being unmounted
 	cmd.Stdin = bytes.NewReader(text)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	output, err := cmd.StdoutPipe()
@@ -201,7 +206,7 @@ func (t *task) serveHolds(ctx context.Context) {
 }
 
 // serveHold blocks until the hold no longer needs a helper. It gives a sidecar up when that has not responded for
-// longer than the hold could last.
+// longer than the hold could last, or when the job has ended.
 func (t *task) serveHold(ctx context.Context, key string, onTried func()) {
 	c := clock.System()
 	lastResponse := c.Boot()
@@ -221,7 +226,7 @@ func (t *task) serveHold(ctx context.Context, key string, onTried func()) {
 			stream.Close()
 			lastResponse = c.Boot()
 		}
-		if clock.Wait(ctx, c, retryPause) != nil {
+		if t.Helper.HasNothingToStop() || clock.Wait(ctx, c, retryPause) != nil {
 			return
 		}
 	}

@@ -5,6 +5,7 @@ package stepstop
 import (
 	"context"
 	"os"
+	"slices"
 	"sync"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
@@ -99,6 +100,15 @@ func (h *Helper) search(o order) report {
 	}
 	h.Stopping = signalStep(search, h.Stopping, o.Signalled)
 	return report{HasBegun: o.Begins, Found: toSightings(h.Stopping)}
+}
+
+// HasNothingToStop reports whether the root has ended, and no stop is under way.
+func (h *Helper) HasNothingToStop() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	isAlive := func(p observe.Process) bool { return p.State() == observe.Alive }
+	root := observe.Process{PID: h.Steps.RootPID, StartTime: h.Steps.RootStart}
+	return !isAlive(root) && !slices.ContainsFunc(h.Stopping, isAlive)
 }
 
 // Pause waits for the search that is under way, and delays further ones until resume is called.

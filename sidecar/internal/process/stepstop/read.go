@@ -18,11 +18,18 @@ const jobEntry = "FORGEYARD_JOB_ID="
 
 // DescribeSteps notes what only the caller shows of the root that it has named. The caller ends long before a search.
 func DescribeSteps(root, caller observe.Process, job ownership.Job) node.JobSteps {
+	ancestry := caller.Ancestry()
+	at := slices.Index(ancestry, root)
+	script := findTopmostScript(ancestry[:max(at, 0)], job)
+	top, _ := readProcess(root, job)
+	isScriptOfOtherJob := top.carriesOtherJob && script.PID != 0
 	steps := node.JobSteps{
 		IsDeclared:    true,
 		RootPID:       root.PID,
 		RootStart:     root.StartTime,
-		IsRootForeign: !hasStartedCaller(root, caller, job),
+		ScriptPID:     script.PID,
+		ScriptStart:   script.StartTime,
+		IsRootForeign: at < 0 || isScriptOfOtherJob,
 	}
 	if countNamespaces(root.PID) == countNamespaces(caller.PID) { // the root itself may belong to another user
 		steps.Namespace = observe.PIDNamespace(caller.PID)
@@ -30,20 +37,14 @@ func DescribeSteps(root, caller observe.Process, job ownership.Job) node.JobStep
 	return steps
 }
 
-// hasStartedCaller reports whether root is an ancestor of the caller. One with the id of another job counts only if
-// no further script lies between the two.
-func hasStartedCaller(root, caller observe.Process, job ownership.Job) bool {
-	ancestry := caller.Ancestry()
-	at := slices.Index(ancestry, root)
-	if at < 0 {
-		return false
+// findTopmostScript takes a process and its ancestors. It returns zero if none of them is a script.
+func findTopmostScript(ancestry []observe.Process, job ownership.Job) observe.Process {
+	for _, id := range slices.Backward(ancestry) {
+		if p, _ := readProcess(id, job); p.isShell && !p.isFork { // zero if it has ended
+			return id
+		}
 	}
-	isScript := func(id observe.Process) bool {
-		p, _ := readProcess(id, job) // zero if it has ended
-		return p.isShell && !p.isFork
-	}
-	top, _ := readProcess(root, job)
-	return !top.carriesOtherJob || !slices.ContainsFunc(ancestry[:at], isScript)
+	return observe.Process{}
 }
 
 // readRoot reports false if the root has ended, or is not visible.
@@ -57,6 +58,13 @@ func readRoot(s node.StepSearch) (root, bool) {
 	if r.isInit {
 		namespace := cmp.Or(observe.PIDNamespace(top.id.PID), s.Steps.Namespace)
 		r.entered = readEntered(top.id, namespace, s.Job)
+	}
+	if r.isScript() && !r.carriesJob {
+		// A shell is only the runner while the script that has acquired the lease runs below it.
+		script, isRunning := readTree(observe.Process{PID: s.Steps.ScriptPID, StartTime: s.Steps.ScriptStart}, s.Job)
+		if isRunning {
+			return root{process: script}, true
+		}
 	}
 	return r, true
 }
