@@ -104,6 +104,7 @@ func (j *Job) terminateCommand() bool {
 
 // killCommand calls gone when nothing of the command is left.
 func (j *Job) killCommand(gone func()) {
+	j.noteDoubt() // its run sends no release, and a daemon of the machine may still work for it
 	if j.command.under == nil {
 		gone()
 		return
@@ -114,7 +115,7 @@ func (j *Job) killCommand(gone func()) {
 	}
 	j.host.kernel.After(j.host.dice.UpTo(commandDies), func() {
 		j.host.notes.Say("the command of %s is killed", j)
-		j.noteKilledRun()
+		j.noteKilledCommand()
 		if j.pause.active && j.command.under != nil && j.host.clocks.hasPassed(j.pause.deadline) {
 			j.host.notes.Count(story.PausedKilled)
 		}

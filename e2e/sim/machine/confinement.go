@@ -67,12 +67,6 @@ func (j *Job) noteDoubt() {
 	}
 }
 
-// noteKilledRun is noteKilledCommand on a machine that goes on, where a daemon may still work for the job.
-func (j *Job) noteKilledRun() {
-	j.noteKilledCommand()
-	j.noteDoubt()
-}
-
 // noteKilledCommand follows the end of the last process of a command that has not ended by itself.
 func (j *Job) noteKilledCommand() {
 	if j.isConfinedRun() {
