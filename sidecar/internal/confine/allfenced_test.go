@@ -15,6 +15,7 @@ func TestIsAllFenced_IsFalseUnderTheDefaultFence(t *testing.T) {
 	t.Parallel()
 	for mode, want := range map[control.Mode]bool{control.Confined: true, control.Fenced: false} {
 		n := &Network{cfg: Config{Mode: mode}}
+		n.sockets = newSocketRelay(n)
 		require.Equal(t, want, n.IsAllFenced(), mode.Label())
 	}
 }
