@@ -2,7 +2,7 @@
 //
 // A service that the job starts keeps those variables, and a process manager restores them after a reboot. In /tmp,
 // every user could then create the folder again, with programs or sockets of their own. So it lies in the first of
-// these places above which no other user can write: $TMPDIR, /run, $XDG_RUNTIME_DIR, the home, and /dev, which root
+// these places above which no other user can write: $TMPDIR, /run, $XDG_RUNTIME_DIR, ~/.forgeyard, and /dev, which root
 // can write to even in a read-only container.
 //
 // # Guarantees

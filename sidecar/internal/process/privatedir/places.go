@@ -21,7 +21,11 @@ const maxPlaceLength = 37
 // listPlaces yields the folders in which a private one can be made, the best one first.
 func listPlaces() iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for _, dir := range []string{os.TempDir(), "/run", os.Getenv("XDG_RUNTIME_DIR"), findHome(), "/dev"} {
+		inHome := filepath.Join(findHome(), ".forgeyard")
+		for _, dir := range []string{os.TempDir(), "/run", os.Getenv("XDG_RUNTIME_DIR"), inHome, "/dev"} {
+			if dir == inHome && filepath.IsAbs(dir) && isProtected(filepath.Dir(dir)) {
+				_ = makeFolder(dir) // it may exist
+			}
 			place, err := filepath.EvalSymlinks(dir)
 			isUsable := err == nil && suitsSockets(place) && isProtected(place)
 			if isUsable && !yield(place) {

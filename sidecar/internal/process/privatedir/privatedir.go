@@ -19,7 +19,7 @@ type Kind string
 
 // Matches reports whether a path names a folder of this kind.
 func (k Kind) Matches(dir string) bool {
-	return strings.HasPrefix(strings.TrimPrefix(filepath.Base(dir), "."), string(k))
+	return strings.HasPrefix(filepath.Base(dir), string(k))
 }
 
 // Choose returns the path of a new folder, for a program that makes it when it needs it. It returns "" if this user
@@ -32,11 +32,7 @@ func (k Kind) Choose() string {
 }
 
 func (k Kind) newPath(place string) string {
-	name := fmt.Sprintf("%s%010x", k, rand.Uint64N(1<<40)) // the runtime seeds it from the kernel
-	if place == findHome() {
-		name = "." + name
-	}
-	return filepath.Join(place, name)
+	return filepath.Join(place, fmt.Sprintf("%s%010x", k, rand.Uint64N(1<<40))) // the runtime seeds it from the kernel
 }
 
 // Make makes a folder in the best place where fill succeeds. The caller removes it. It counts as abandoned when this

@@ -57,7 +57,7 @@ func runOnNewMachine(t *testing.T, script string) string {
 
 func TestChoose(t *testing.T) {
 	t.Parallel()
-	const inHome, inVarTmp = "/home/ci/.", "/var/tmp/forgeyard-4711-0/"
+	const inHome, inVarTmp = "/home/ci/.forgeyard/", "/var/tmp/forgeyard-4711-0/"
 	for name, tc := range map[string]struct{ script, want string }{
 		"root":                          {"as 0", "/run/"},
 		"root with a closed TMPDIR":     {"mkdir -m 700 /mnt/t; as 0 TMPDIR=/mnt/t", "/run/"},
@@ -97,7 +97,7 @@ func TestChoose(t *testing.T) {
 func TestMake_SkipsAPlaceThatFails(t *testing.T) {
 	t.Parallel()
 	out := runOnNewMachine(t, `mount -o remount,size=4k /home; echo >/home/full; umask 777
-		stat -c '%a %n' "$(as 4711 /mnt/program make)"; ls -A /home/ci`)
+		stat -c '%a %n' "$(as 4711 /mnt/program make)"; ls -A /home/ci/.forgeyard`)
 
 	require.Regexp(t, `^700 /var/tmp/forgeyard-4711-0/[^/\n]+$`, out)
 }
