@@ -122,7 +122,9 @@ func TestAJobHoldsAnyFreeDevicesUntilItEnds(t *testing.T) {
 
 func TestThePostStepFailsAfterALostLease(t *testing.T) {
 	t.Parallel()
-	j := newSite(t).newJob(t).startWorker([]inputs{{"scope": "acme/environment:prod", "for": "1ms"}}, "while forgeyard run --scope acme/environment:prod -- true; do sleep 0.1; done")
+	s := newSite(t)
+	j := s.newJob(t).startWorker([]inputs{{"scope": prod}}, "trap 'exit 0' TERM; "+work).awaitLog(holding)
+	s.MustRun("force-release", prod, "--epoch", s.readEpoch(t, prod), "--reason", "test")
 	require.False(t, j.awaitExit())
 	require.Contains(t, j.readLog(), "had ended before")
 }
