@@ -1,6 +1,7 @@
 package versions_test
 
 import (
+	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -15,24 +16,25 @@ import (
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
-// A confined job gets its lease from the new sidecar. That is restarted twice, and the job is then ended.
+// A confined job gets its lease from the new sidecar. That is restarted twice, and the job is then ended:
+// by a cancel, or by a crash of the machine.
 func TestProof_NeedsBothNewProgramsOrARelease(t *testing.T) {
 	t.Parallel()
-	exectest.NeedNamespaces(t)
+	exectest.NeedRoot(t, "another boot id")
 	const exitBlocked = 118
 	old, current := buildVersions(t, previousRelease(t))
 	for _, tt := range []struct {
 		name             string
 		command, between version // the latter is the sidecar after the first restart
 		usesEngine       bool    // beside that sidecar
-		end              syscall.Signal
+		crashes          bool
 		nextExit         int
 	}{
-		{"new programs", current, current, false, syscall.SIGKILL, 0},
-		{"new programs and an engine", current, current, true, syscall.SIGKILL, exitBlocked},
-		{"the old sidecar and an engine", current, old, true, syscall.SIGKILL, exitBlocked},
-		{"the old command with a release", old, current, false, syscall.SIGTERM, 0},
-		{"the old command and an engine", old, current, true, syscall.SIGKILL, exitBlocked},
+		{"new programs", current, current, false, true, 0},
+		{"new programs and an engine", current, current, true, true, exitBlocked},
+		{"the old sidecar and an engine", current, old, true, true, exitBlocked},
+		{"the old command with a release", old, current, false, false, 0},
+		{"the old command and an engine", old, current, true, true, exitBlocked},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -66,13 +68,32 @@ func TestProof_NeedsBothNewProgramsOrARelease(t *testing.T) {
 			}
 			j.waitForLine("idle")
 			restartAs(current)
-			require.NoError(t, j.cmd.Process.Signal(tt.end))
-			j.wait()
+			if tt.crashes {
+				require.NoError(t, node.Kill())
+				require.NoError(t, j.cmd.Process.Kill())
+				j.wait()
+				m.installSidecarOfAnotherBoot(current)
+				require.NoError(t, node.Restart(t.Context()))
+			} else {
+				require.NoError(t, j.cmd.Process.Signal(syscall.SIGTERM))
+				j.wait()
+			}
 
 			u.command = current
 			u.startJob(node, prod, "true", "--lock-only", "--wait", "2m").requireExit(tt.nextExit)
 		})
 	}
+}
+
+// installSidecarOfAnotherBoot installs a sidecar that finds another boot id.
+func (m *machine) installSidecarOfAnotherBoot(v version) {
+	const script = `#!/bin/sh -e
+cat /proc/sys/kernel/random/uuid >"$0.boot"
+exec unshare --mount sh -ec 'mount --bind "$0" /proc/sys/kernel/random/boot_id; exec "$@"' "$0.boot" %q "$@"
+`
+	program := filepath.Join(m.Bin, "forgeyard-sidecar")
+	require.NoError(m.t, os.Remove(program))
+	require.NoError(m.t, os.WriteFile(program, fmt.Appendf(nil, script, filepath.Join(v.bin, "forgeyard-sidecar")), 0o700))
 }
 
 // serveEngine returns the socket of a container engine that accepts each request.
