@@ -18,6 +18,7 @@ func unseenScopeRules() []mutant {
 		{"a short loss outlives its replica", "authority/store/replicas.go", "d.StoredUntil = inc.StoredUntil", "", storyBreaks("reports-after-a-restart-of-every-replica", "expect")},
 		{"I6: a merge closes a scope whose domain a restore has lost", "authority/internal/engine/restriction/merge.go", " && e.Generation() <= m.Facts.GenerationOf(rec.Scope)", "", storyBreaks("sites-merged-block-in-a-lost-domain", "I6")},
 		{"S16: a freeze that a data loss has dropped was not lifted", sitesFolder + "copysend.go", " && !l.hasLostData", "", storyBreaks("sites-lost-freeze-is-not-lifted", "acknowledged")},
+		{"S16: a copy that starts anew learns what was lifted", sitesFolder + "copysend.go", "ContainsFunc(cursors, startsAnew) {", "ContainsFunc(cursors, startsAnew) && false {", storyBreaks("sites-lift-after-a-data-loss", "acknowledged")},
 		{"S7: a handover waits for the nodes of unseen scopes", sitesFolder + "obstacles.go", "if hasScopesOfTenant(m, p, tenant) {", "if false {", inMemoryTest("TestS7_AHandoverWaitsForTheNodes")},
 		{"I9: no pause keeps the request of a node that has rebooted", "authority/internal/coordinator/nodes/register.go", "History().Pause == 0", "History().Pause >= 0", storyBreaks("failover-and-a-node-that-reboots", "I9")},
 	}
