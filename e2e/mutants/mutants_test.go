@@ -59,6 +59,7 @@ func everyMutant() []mutant {
 		checklistGuards(),
 		keptFailureGuards(),
 		proofGuards(),
+		copyGuards(),
 	)
 }
 

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -47,11 +48,23 @@ func (g *Gate) AdmitRunning(key ownership.Key) (Permit, *Refusal) {
 // SharesJob reports whether the calls of a hold can belong to other leases too. It allocates nothing.
 func (g *Gate) SharesJob(key ownership.Key) bool { return g.findJob(key) != nil }
 
+// PrecedesLoss reports whether something that the job of a hold has sent at that time may belong to a lost lease which
+// ListJobHolds no longer names. Call it after that.
+func (g *Gate) PrecedesLoss(key ownership.Key, sentAt boottime.Instant) bool {
+	e := g.findEntry(key)
+	return e != nil && e.LossEndedAt != 0 && sentAt <= e.LossEndedAt
+}
+
 func (g *Gate) findJob(key ownership.Key) *node.JobLeases {
+	if e := g.findEntry(key); e != nil {
+		return e.Job
+	}
+	return nil
+}
+
+func (g *Gate) findEntry(key ownership.Key) *node.Entry {
 	if h := g.findHold(key); h != nil {
-		if e := h.entry.Load(); e != nil {
-			return e.Job
-		}
+		return h.entry.Load()
 	}
 	return nil
 }

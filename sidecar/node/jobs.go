@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -23,6 +24,8 @@ type StoredJob struct {
 	HasLeft bool        `json:"has_left,omitempty"`
 	// Killed has the leases of killed steps, as in AttemptLeases. Data 0.8: it is always empty.
 	Killed []string `json:"killed,omitempty"`
+	// LossEndedAt is that of an Entry. Data 0.9: it is always zero.
+	LossEndedAt boottime.Instant `json:"loss_ended_at,omitempty"`
 }
 
 // LostLease is a lease that a part of a job may still count on.
@@ -63,6 +66,8 @@ type jobState struct {
 	hasTimedOut bool        // its caller has not come back after a restart
 	hasLeftJob  bool        // its command has ended, and it stays held only for debugging
 	isCancelled bool        // its caller has reported a cancel before its release
+	// lossEndedAt is when a lease has last left lostLeases.
+	lossEndedAt boottime.Instant
 	// steps is the result of listRunningSteps, as the gate has it.
 	steps effect.Steps
 	// killedLeases are the own leases of killed steps of its job, if their end blocks no scope.
@@ -363,6 +368,7 @@ func (n *jobs) addLostLease(r *request, h *hold) {
 func (n *jobs) removeLostLeases(r *request, selects func(LostLease) bool) {
 	if slices.ContainsFunc(r.lostLeases, selects) {
 		r.lostLeases = slices.DeleteFunc(r.lostLeases, selects)
+		r.lossEndedAt = n.now.Boot
 		n.storeRequest(r)
 	}
 }
@@ -428,7 +434,7 @@ func (r *request) listJobLeases() *JobLeases {
 
 // toStoredJob returns nil if there is nothing to store.
 func (r *request) toStoredJob() *StoredJob {
-	remembersLeases := len(r.lostLeases) > 0 || len(r.killedLeases) > 0
+	remembersLeases := len(r.lostLeases) > 0 || len(r.killedLeases) > 0 || r.lossEndedAt != 0
 	if len(r.members) == 0 && !remembersLeases && !r.hasLeftJob {
 		return nil
 	}
@@ -439,10 +445,11 @@ func (r *request) toStoredJob() *StoredJob {
 		}
 	}
 	return &StoredJob{
-		Members: strings.Join(keys, " "),
-		Lost:    slices.Clone(r.lostLeases),
-		HasLeft: r.hasLeftJob,
-		Killed:  slices.Clone(r.killedLeases),
+		Members:     strings.Join(keys, " "),
+		Lost:        slices.Clone(r.lostLeases),
+		HasLeft:     r.hasLeftJob,
+		Killed:      slices.Clone(r.killedLeases),
+		LossEndedAt: r.lossEndedAt,
 	}
 }
 

@@ -57,6 +57,7 @@ func listOpenRows() []row {
 	return []row{
 		{name: "ping", script: `ping -c 1 -w 8 web1 >/dev/null; echo $?; ping -c 1 -w 8 six >/dev/null; echo $?`, want: "^0\n0"},
 		{name: "ping to a host that is down", script: `ping -c 1 -W 1 down >/dev/null; echo $?`, want: "^1"},
+		{name: "UDP", script: `exec 3<>/dev/udp/web1/8125; printf x >&3; head -c 1 <&3`, want: "^x"},
 		{name: "ports of Forgeyard", script: `dial 127.0.0.1 7401; dial rebound.other.test 7401`, want: "(?s)connected.*connected"},
 		{name: "link-local addresses", script: `dial 169.254.0.7 8080`, want: "connected"},
 		{name: "a proxy", script: `http_proxy=http://api:8080 curl -sS http://behind-the-proxy.test`, want: "192.0.2.10:8080"},
@@ -86,14 +87,14 @@ print(flush=True); print(s.accept()[1][0])'`
 
 // listLostRows returns what the default fence changes too. Each has an error in the job, or a line in its log.
 func listLostRows() []row {
-	lost := []string{"UDP", "updates of DNS", "abstract unix sockets", "a reset by the job", "interfaces"}
+	lost := []string{"updates of DNS", "abstract unix sockets", "a reset by the job", "interfaces"}
 	rows := slices.DeleteFunc(listDifferentRows(), func(r row) bool { return !slices.Contains(lost, r.name) })
 	return append(rows, row{
 		name:      "ports that the machine uses",
 		script:    `python3 -c 'import os, socket; s = socket.create_server(("", 3000)); os.system("ss >/dev/null; ss >/dev/null")' 2>&1 | tail -n 1`,
 		want:      "in use",
 		differsIn: inEachDefault,
-		says:      "only the job itself reaches its server at 0.0.0.0:3000",
+		says:      "(?s)only the job itself reaches its server at 0.0.0.0:3000.*had that port in use",
 	})
 }
 

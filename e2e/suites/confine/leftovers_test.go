@@ -27,7 +27,7 @@ func listHarmlessLeftovers() []ending {
 	const (
 		query   = `; psql -h localhost -p 5433 -c 'select 1'`
 		ansible = `LC_ALL=C.UTF-8 ansible all -i web1, -m raw -a true </dev/null`
-		adb     = `HOME=$PWD ADB_MDNS=0 adb -a start-server`
+		adb     = `HOME=$PWD ADB_MDNS=0 adb start-server`
 	)
 	rows := []ending{
 		{name: "ssh-agent", script: `eval "$(ssh-agent)"; ssh-add /run/user-key; ssh web1 true`},
@@ -58,6 +58,7 @@ func listUnfinishedLeftovers() []ending {
 	rows := []ending{
 		{name: "service", leaves: open, script: `nohup python3 -m http.server 8099 &`},
 		{name: "service without --confine", leaves: open, command: plainRun, script: `nohup python3 -m http.server 8099 &`},
+		{name: "daemon on loopback", leaves: open, command: plainRun, script: `setsid -f python3 -m http.server -b 127.0.0.1 8098`},
 		{name: "ssh", leaves: blocked, script: `ssh web1 "$LONG_COMMAND" & await_start`},
 		{name: "ssh behind a bastion", leaves: blocked, script: `ssh -J web1 web2 "$LONG_COMMAND" & await_start`},
 		{name: "ssh beside a tunnel", leaves: blocked, script: `open_tunnel; ssh web1 "$LONG_COMMAND" & await_start`},

@@ -19,7 +19,7 @@ import (
 )
 
 // listWriters returns those of testdata/writers.sh.
-func listWriters() []string { return []string{"kept", "new", "http"} }
+func listWriters() []string { return []string{"kept", "new", "http", "udp"} }
 
 // source is one writer of one job.
 type source struct{ job, writer string }
@@ -29,6 +29,7 @@ type recordServer struct {
 	t        testing.TB
 	linePort int // takes lines such as "JOB WRITER NUMBER", and responds to each
 	httpPort int // takes PUT /JOB/NUMBER
+	udpPort  int // takes each line as a datagram
 
 	mu          sync.Mutex
 	all         map[source]int
@@ -39,6 +40,11 @@ type recordServer struct {
 func startRecordServer(t testing.TB) *recordServer {
 	s := &recordServer{t: t, all: map[source]int{}, stale: map[source]int{}, isSucceeded: map[string]bool{}}
 	s.linePort = serveTCP(t, s.serveLines)
+	datagrams, err := net.ListenPacket("udp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { datagrams.Close() })
+	s.udpPort = datagrams.LocalAddr().(*net.UDPAddr).Port
+	go s.serveDatagrams(datagrams)
 	routes := http.NewServeMux()
 	routes.HandleFunc("PUT /{job}/{number}", s.servePut)
 	web := httptest.NewServer(routes)
@@ -58,11 +64,23 @@ func serveTCP(t testing.TB, serve func(net.Conn)) (port int) {
 
 func (s *recordServer) serveLines(conn net.Conn) {
 	for lines := bufio.NewScanner(conn); lines.Scan(); {
-		job, rest, _ := strings.Cut(lines.Text(), " ")
-		writer, _, _ := strings.Cut(rest, " ")
-		s.addRecord(source{job, writer})
+		s.addRecord(parseSource(lines.Text()))
 		fmt.Fprintln(conn) // an error also ends the next read
 	}
+}
+
+func (s *recordServer) serveDatagrams(conn net.PacketConn) {
+	line := make([]byte, 100)
+	for n, from, err := conn.ReadFrom(line); err == nil; n, from, err = conn.ReadFrom(line) {
+		s.addRecord(parseSource(string(line[:n])))
+		_, _ = conn.WriteTo([]byte("\n"), from) // the writer stops without it
+	}
+}
+
+func parseSource(line string) source {
+	job, rest, _ := strings.Cut(line, " ")
+	writer, _, _ := strings.Cut(rest, " ")
+	return source{job, writer}
 }
 
 func (s *recordServer) servePut(w http.ResponseWriter, r *http.Request) {

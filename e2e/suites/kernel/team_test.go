@@ -91,8 +91,8 @@ func (tm *team) requireWitness(node, condition string) {
 // The job has a scope of its own name.
 func (tm *team) startWriters(job, runFlags string, delay time.Duration) {
 	tm.t.Helper()
-	tm.guest.mustRun("start_job %s %s %s -- bash /test/writers.sh %s %s %d %d %g",
-		guestNode, job, runFlags, job, hostAddress, tm.records.linePort, tm.records.httpPort, delay.Seconds())
+	tm.guest.mustRun("start_job %s %s %s -- bash /test/writers.sh %s %s %d %d %d %g",
+		guestNode, job, runFlags, job, hostAddress, tm.records.linePort, tm.records.httpPort, tm.records.udpPort, delay.Seconds())
 	tm.records.awaitRecords(job, 1)
 }
 

@@ -78,7 +78,7 @@ func TestSteps_ReceiveNoHoldOfAnotherJob(t *testing.T) {
 	for _, script := range []string{
 		`"$FY" sidecar abilities | grep -x job-steps`,
 		`"$FY" acquire --scope $S --for 2h`,
-		`"$FY" run -v --scope $S -- true`,
+		`"$FY" run -v --lock-only --scope $S -- true`, // the recorder passes no descriptors
 		`"$FY" effect --provider git --operation push -- true`,
 		`"$FY" release`,
 	} {

@@ -4,13 +4,9 @@ package confine
 
 import (
 	"context"
-	"errors"
-	"os"
 	"sync"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 // maxWaiting bounds the connections whose SYN is held. The job's kernel sends further ones again after a second.
@@ -27,11 +23,16 @@ type attempt struct {
 type watcher struct {
 	serve       func(a attempt, onAdmit func()) // returns when the connection has ended
 	refuse      func(attempt)
+	reject      func(flow, unreachable)
 	explainer   *explainer
+	datagrams   *datagramQueue // nil under --confine
 	jobEnded    context.Context
 	connections sync.WaitGroup
 
-	lastSYN event // if the last packet on loopback was one; only the reader uses it
+	// Under the default fence, UDP on loopback has its own capture. So it crowds out nothing that leaves the job.
+	mainCapture, loopbackCapture capture
+
+	lastSYN event // if the last packet of TCP on loopback was one; only the reader uses it
 
 	mu      sync.Mutex
 	open    map[flow]uint32 // the sequence number of each attempt that is being served
@@ -39,38 +40,37 @@ type watcher struct {
 	waiting int             // of them, those that are not admitted
 }
 
-// watch reads the socket of openCapture until its deadline, and then what is still queued.
-func (w *watcher) watch(packets *os.File) {
-	buffer := make([]byte, maxCaptured)
-	readQueued := func(fd int) error {
-		for {
-			n, from, err := unix.Recvfrom(fd, buffer, 0)
-			if err != nil {
-				return err
-			}
-			if link, ok := from.(*unix.SockaddrLinklayer); ok {
-				w.handleEvent(parseEvent(buffer[:n]), link)
-			}
-		}
-	}
-	raw, err := packets.SyscallConn()
-	for err == nil {
-		err = raw.Read(func(fd uintptr) bool { return !errors.Is(readQueued(int(fd)), unix.EAGAIN) })
-	}
-	_ = jobnet.WithFD(packets, readQueued) // it ends with EAGAIN
-}
-
 func (w *watcher) handleEvent(e event, link *unix.SockaddrLinklayer) {
 	isLeaving := link.Pkttype == unix.PACKET_OUTGOING
 	switch {
-	case e.kind == datagramRefused && !isLeaving:
-		w.explainer.explainDatagram(e.to)
+	case e.kind == datagramSent || e.kind == datagramRefused:
+		w.handleDatagram(e, link.Ifindex == loopbackIndex, isLeaving)
 	case link.Ifindex == loopbackIndex:
 		w.handleOnLoopback(e)
 	case e.kind == synSent && isLeaving:
 		w.beginAttempt(attempt{flow: e.flow, sequence: e.sequence})
 	case e.kind == pingSent && isLeaving:
 		w.explainer.explainPing(e.to.Addr())
+	}
+}
+
+// handleDatagram leaves lookups to the resolver. On loopback, a socket of the job comes first.
+func (w *watcher) handleDatagram(e event, isOnLoopback, isLeaving bool) {
+	d := datagram{flow: e.flow, payload: e.payload, capturedAt: e.capturedAt}
+	isRefused := e.kind == datagramRefused && !isLeaving
+	switch {
+	case isRefused && w.datagrams == nil:
+		w.explainer.explainDatagram(e.to)
+	case isRefused && e.to.Port() == dnsPort:
+		w.explainer.explainDatagram(e.to)
+		w.reject(e.flow, portUnreachable())
+	case e.to.Port() == dnsPort || isOnLoopback && e.from.Port() == dnsPort:
+	case isRefused && isOnLoopback:
+		w.datagrams.addRefused(d)
+	case e.kind == datagramSent && isOnLoopback:
+		w.datagrams.noteOnLoopback(d)
+	case e.kind == datagramSent && isLeaving:
+		w.datagrams.add(d)
 	}
 }
 

@@ -53,7 +53,7 @@ func (n *Network) askSidecar(a attempt, onAdmit func()) {
 	dial := &jobnet.DialRequest{To: a.to, IsNeighbour: a.isOnLoopback || isNeighbour(a.to.Addr())}
 	dial.Names, dial.IsPlaceholder = n.names.listNames(a.to.Addr())
 	if n.cfg.Mode == control.Fenced { // the sidecar needs one for most connections
-		dial.Socket, _ = n.newOwnSocket(a.to.Addr()) // without one, it asks
+		dial.Socket, _ = n.newSocketForAttempt(a) // without one, it asks
 	}
 	stream, err := n.sidecar.openStream(n.ctx, jobnet.ConnectRequest{Dial: dial})
 	dial.Socket.Close()                         // unless it was sent
@@ -139,6 +139,15 @@ func (n *Network) newOwnSocket(to netip.Addr) (*os.File, error) {
 	return jobnet.NewTCPSocket(to)
 }
 
+// newSocketForAttempt is newOwnSocket with the user who has begun the connection.
+func (n *Network) newSocketForAttempt(a attempt) (socket *os.File, _ error) {
+	err := callAsUser(n.diag.findConnectionOwner(a.flow), func() (err error) {
+		socket, err = n.newOwnSocket(a.to.Addr())
+		return err
+	})
+	return socket, err
+}
+
 // isUnusedOutside reports whether nothing listens on an address in the network of newOwnSocket.
 func (n *Network) isUnusedOutside(at netip.AddrPort) bool {
 	socket, err := n.newOwnSocket(at.Addr())
@@ -150,7 +159,7 @@ func (n *Network) isUnusedOutside(at netip.AddrPort) bool {
 }
 
 func (d *dialogue) sendOwnSocket() error {
-	socket, err := d.newOwnSocket(d.attempt.to.Addr())
+	socket, err := d.newSocketForAttempt(d.attempt)
 	if err != nil {
 		return err
 	}

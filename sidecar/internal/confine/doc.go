@@ -1,8 +1,8 @@
 // Package confine gives a command a network namespace in which each TCP connection leads through the sidecar.
 //
 // A confined job (--confine) reaches only providers. Under the default fence, the sidecar also passes other hosts,
-// with a socket of the run, and the run opens on the machine each TCP port on which the job listens. The two are the
-// values of control.Mode.
+// with a socket of the run, and the run opens on the machine each port on which the job listens. It also passes UDP
+// (datagrams.go). The two are the values of control.Mode.
 //
 // The first process in the namespace calls Enter. It sets the namespace up, and passes its sockets to the Network
 // outside. Unless it is a Keeper, it then becomes the supervisor of the command. The job then has three ways out:
@@ -39,6 +39,11 @@
 // # Guarantees
 //
 //   - A script gets the same results as it does unconfined, or the script guide says otherwise (e2e/suites/confine).
+//   - A datagram outlasts a restart of the sidecar, and leaves before the release
+//     (TestFence_KeepsADatagramThroughARestartOfTheSidecar, TestFence_SendsTheDatagramsOfAnInnerRunBeforeItsRelease).
+//     It does not outlast a lost lease of its job (TestFence_DropsTheDatagramsThatALostInnerRunHasLeft).
+//   - In a job of root, the copy of a connection has the user of the original (TestFence_DialsAsTheUserOfTheCaller,
+//     TestFence_ShowsAServerTheUserOfAClientOnItsMachine).
 //   - No write passes as a lookup (TestResolver_PassesOnLookupsAndNoUpdate).
 //   - A confined job reaches a container engine without a fence only after the sidecar has stored that
 //     (TestSocketCall_PassesUnfencedOnlyAfterTheSidecarHasStoredThat).
@@ -91,7 +96,7 @@
 //
 // That an address which the sidecar has closed refuses a connection. The relay has accepted it, and resets it.
 //
-// That the sidecar tells the users in a job of root apart. It treats their TCP connections as those of root.
+// That the sidecar tells the users in a job of root apart. It lets each use the providers of root.
 //
 // To test it:
 //

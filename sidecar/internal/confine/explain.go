@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -75,15 +76,25 @@ func (e *explainer) explainDatagram(to netip.AddrPort) {
 	if isClosedOnMachine {
 		return
 	}
-	target := e.names.describeAddress(to)
-	advice := "Use TCP"
+	why := "--confine passes no UDP. Use TCP"
 	switch {
 	case to.Port() == dnsPort:
-		advice = "A name server on this machine must be in resolv.conf when the run starts"
+		why = "only lookups pass to that port. A name server on this machine must be in resolv.conf when the run starts"
 	case to.Addr().IsLoopback():
-		advice = "A program outside the job listens there. If the job needs it, start one inside the job. For Gradle, give the job a GRADLE_USER_HOME of its own"
+		why = "--confine passes no UDP. A program outside the job listens there. If the job needs it, start one inside the job. " +
+			"For Gradle, give the job a GRADLE_USER_HOME of its own"
 	}
-	e.sayOnce("blocked UDP addresses", target, "blocked a UDP packet to "+target+": the fence carries no UDP. "+advice)
+	e.explainRefusedDatagram(to, why)
+}
+
+func (e *explainer) explainRefusedDatagram(to netip.AddrPort, why string) {
+	target := e.names.describeAddress(to)
+	e.sayOnce("blocked UDP addresses", target, "blocked a UDP packet to "+target+": "+why)
+}
+
+func (e *explainer) explainMissedDatagrams() {
+	e.sayOnce("missed packets", "", "the job has sent UDP packets faster than the run could read them, so some may be lost. "+
+		"Send them more slowly, or raise net.core.rmem_max")
 }
 
 func isUnusedForUDP(at netip.AddrPort) bool {
@@ -109,8 +120,12 @@ func (e *explainer) explainDNSWrite(server netip.AddrPort, isResolver bool) {
 }
 
 func (e *explainer) explainUnopenedPort(at netip.AddrPort, cause error) {
-	e.sayOnce("unopened ports", at.String(), fmt.Sprintf("only the job itself reaches its server at %s, because the run cannot open that port on this machine: %v. "+
-		"Stop what listens there, or choose another port", at, cause))
+	advice := "Stop what listens there, or choose another port"
+	if errors.Is(cause, os.ErrPermission) {
+		advice = "Start the run as root, or choose a higher port"
+	}
+	e.sayOnce("unopened ports", at.String(), fmt.Sprintf("only the job itself reaches its server at %s, because the run cannot open that port on this machine: %v. %s",
+		at, cause, advice))
 }
 
 func (e *explainer) explainLostClient(f flow, cause error) {

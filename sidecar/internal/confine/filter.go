@@ -13,6 +13,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 )
 
 // This file has the programs in classic BPF that hold a connection of the job, and that show it to the run.
@@ -20,8 +22,10 @@ import (
 
 const (
 	ethernetHeaderLen = 14 // a filter of tc sees it, also on loopback
-	// maxCaptured is how much of a packet is read. An ICMP error is no longer (RFC 4443, 2.4).
-	maxCaptured = 1280
+	// maxCaptured has room for the longest datagram.
+	maxCaptured = 1<<16 + ipv6HeaderLen
+	// ownMark is on each packet that the run makes under the default fence (SO_MARK in socket(7)).
+	ownMark = 0x66790001
 	// captureBufferBytes has room for thousands of packets. The kernel may grant less (net.core.rmem_max).
 	captureBufferBytes = 4 << 20
 )
@@ -81,9 +85,83 @@ func loopbackFilter() []bpf.Instruction {
 	)
 }
 
+// dropDatagrams goes before gatewayFilter under the default fence. It lets only lookups pass, so that the gateway
+// refuses no other datagram.
+func dropDatagrams() []bpf.Instruction {
+	return append(loadProtocol(ethernetHeaderLen),
+		bpf.JumpIf{Val: unix.IPPROTO_FRAGMENT, SkipTrue: 3},
+		bpf.JumpIf{Val: unix.IPPROTO_UDP, SkipFalse: 3},
+		bpf.LoadIndirect{Off: ethernetHeaderLen + udpDestinationOffset, Size: 2},
+		bpf.JumpIf{Val: dnsPort, SkipTrue: 1},
+		bpf.RetConstant{Val: dropPacket},
+	)
+}
+
+// dropRefusals goes before loopbackFilter under the default fence. It drops the kernel's error for a closed UDP port,
+// because the machine may have that port open.
+func dropRefusals() []bpf.Instruction {
+	const refusalOfIPv4, refusalOfIPv6 = icmpUnreachable<<8 | 3, icmpv6Unreachable<<8 | 4
+	return append(loadProtocol(ethernetHeaderLen),
+		bpf.JumpIf{Val: unix.IPPROTO_ICMP, SkipFalse: 2},
+		bpf.LoadIndirect{Off: ethernetHeaderLen, Size: 2},
+		bpf.JumpIf{Val: refusalOfIPv4, SkipTrue: 3, SkipFalse: 6},
+
+		bpf.JumpIf{Val: unix.IPPROTO_ICMPV6, SkipFalse: 5},
+		bpf.LoadIndirect{Off: ethernetHeaderLen, Size: 2},
+		bpf.JumpIf{Val: refusalOfIPv6, SkipFalse: 3},
+
+		bpf.LoadExtension{Num: bpf.ExtMark},
+		bpf.JumpIf{Val: ownMark, SkipTrue: 1},
+		bpf.RetConstant{Val: dropPacket},
+	)
+}
+
+// skipOwnPackets leaves all packets of the run out of a capture.
+func skipOwnPackets() []bpf.Instruction {
+	return []bpf.Instruction{
+		bpf.LoadExtension{Num: bpf.ExtMark},
+		bpf.JumpIf{Val: ownMark, SkipFalse: 1},
+		bpf.RetConstant{Val: 0},
+	}
+}
+
+// captureDatagrams goes into captureFilter under the default fence. It passes all but TCP, except on loopback.
+func captureDatagrams() []bpf.Instruction {
+	return slices.Concat(skipOwnPackets(), loadProtocol(0), []bpf.Instruction{
+		bpf.JumpIf{Val: unix.IPPROTO_TCP, SkipTrue: 4},
+		bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
+		bpf.JumpIf{Val: loopbackIndex, SkipTrue: 1},
+		bpf.RetConstant{Val: maxCaptured},
+		bpf.RetConstant{Val: 0},
+	})
+}
+
+// loopbackCaptureFilter passes what captureDatagrams leaves out on loopback.
+func loopbackCaptureFilter() []bpf.Instruction {
+	return slices.Concat([]bpf.Instruction{
+		bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
+		bpf.JumpIf{Val: loopbackIndex, SkipFalse: 2},
+		bpf.LoadExtension{Num: bpf.ExtType}, // loopback shows each packet twice
+		bpf.JumpIf{Val: unix.PACKET_HOST, SkipTrue: 1},
+		bpf.RetConstant{Val: 0},
+	}, skipOwnPackets(), loadProtocol(0), []bpf.Instruction{
+		bpf.JumpIf{Val: unix.IPPROTO_TCP, SkipTrue: 1},
+		bpf.RetConstant{Val: maxCaptured},
+		bpf.RetConstant{Val: 0},
+	})
+}
+
+// ifFenced returns a part of a filter that only the default fence has.
+func ifFenced(mode control.Mode, part []bpf.Instruction) []bpf.Instruction {
+	if mode != control.Fenced {
+		return nil
+	}
+	return part
+}
+
 // captureFilter passes ICMP, and TCP with SYN or RST. The data of connections stays in the kernel, and so do
 // the packets of interfaces that the job adds, such as a bridge for containers.
-func captureFilter(toGateway int) []bpf.Instruction {
+func captureFilter(toGateway int, mode control.Mode) []bpf.Instruction {
 	return slices.Concat([]bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
 		bpf.JumpIf{Val: uint32(toGateway), SkipTrue: 4},
@@ -91,7 +169,7 @@ func captureFilter(toGateway int) []bpf.Instruction {
 		bpf.LoadExtension{Num: bpf.ExtType}, // loopback shows each packet twice
 		bpf.JumpIf{Val: unix.PACKET_HOST, SkipTrue: 1},
 		bpf.RetConstant{Val: 0},
-	}, loadProtocol(0), []bpf.Instruction{
+	}, ifFenced(mode, captureDatagrams()), loadProtocol(0), []bpf.Instruction{
 		bpf.JumpIf{Val: unix.IPPROTO_ICMP, SkipTrue: 4},
 		bpf.JumpIf{Val: unix.IPPROTO_ICMPV6, SkipTrue: 3},
 		bpf.JumpIf{Val: unix.IPPROTO_TCP, SkipFalse: 3},
@@ -144,9 +222,9 @@ func attachFilter(link int, program []bpf.Instruction) error {
 	return nil
 }
 
-// openCapture returns a packet socket (packet(7)) that sees which connections the job attempts.
-func openCapture(toGateway int) (*os.File, error) {
-	filter, err := assemble(captureFilter(toGateway))
+// openCapture returns a packet socket (packet(7)) that sees what the job sends.
+func openCapture(program []bpf.Instruction, mode control.Mode) (*os.File, error) {
+	filter, err := assemble(program)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +232,11 @@ func openCapture(toGateway int) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open packet socket: %w", err)
 	}
+	if mode == control.Fenced {
+		err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1)
+	}
 	err = errors.Join(
+		err,
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, captureBufferBytes),
 		unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}),
 		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: allProtocols()}),

@@ -3,6 +3,7 @@
 package confine
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 // Drain blocks until the sidecar has what the job has sent before it ended, or until ctx ends. It returns nil if
 // nothing is lost.
 func (n *Network) Drain(ctx context.Context) *undelivered.Failure {
+	lostDatagrams := n.flushDatagrams(ctx) // first, because the end of the job closes the capture
 	n.endJob()
 	if failure := n.flushSockets(ctx, func(c *socketCall) signal { return c.drained }); failure != nil {
 		return failure
@@ -27,7 +29,7 @@ func (n *Network) Drain(ctx context.Context) *undelivered.Failure {
 		n.awaitSidecar(ctx, n.watcher.done()) // it has their sockets, so the release judges them
 	}
 	n.inbound.awaitResponses(ctx)
-	return n.flushAddresses(ctx, func(netip.AddrPort) bool { return true })
+	return cmp.Or(n.flushAddresses(ctx, func(netip.AddrPort) bool { return true }), lostDatagrams)
 }
 
 // flushSockets waits for one signal of each connection to a unix socket.

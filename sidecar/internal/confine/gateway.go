@@ -10,9 +10,11 @@ import (
 	"os"
 	"runtime"
 
+	"github.com/safchain/ethtool"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 )
 
@@ -44,7 +46,10 @@ func setUpGateway(run runConn, p plan) (*gateway, error) {
 	if err := offerLocalNameServers(run, p); err != nil {
 		return nil, err
 	}
-	if err := offerRawSockets(run); err != nil {
+	if p.Mode == control.Fenced {
+		splitSegmentedDatagrams("lo", p.Interface.Name)
+	}
+	if err := offerRawSockets(run, p.Mode); err != nil {
 		return nil, err
 	}
 	if err := offerDiagSocket(run); err != nil {
@@ -56,15 +61,41 @@ func setUpGateway(run runConn, p plan) (*gateway, error) {
 	if g.forGateway, err = offerSocketPair(run, gatewaySocketsRequest); err != nil {
 		return nil, err
 	}
-	packets, err := openCapture(link.Attrs().Index)
+	if p.Mode == control.Fenced {
+		if err := offerLoopbackCapture(run); err != nil {
+			return nil, err
+		}
+	}
+	packets, err := openCapture(captureFilter(link.Attrs().Index, p.Mode), p.Mode)
 	if err != nil {
 		return nil, err
 	}
-	if err := attachFilter(loopbackIndex, loopbackFilter()); err != nil {
+	if err := attachFilter(loopbackIndex, append(ifFenced(p.Mode, dropRefusals()), loopbackFilter()...)); err != nil {
 		packets.Close()
 		return nil, err
 	}
 	return g, run.pass(packetsRequest, packets)
+}
+
+func offerLoopbackCapture(run runConn) error {
+	packets, err := openCapture(loopbackCaptureFilter(), control.Fenced)
+	if err != nil {
+		return err
+	}
+	return run.pass(loopbackRequest, packets)
+}
+
+// splitSegmentedDatagrams lets the run capture each datagram of a send with UDP_SEGMENT. It ignores errors, because a
+// kernel without that offload splits them anyway.
+func splitSegmentedDatagrams(interfaces ...string) {
+	tool, err := ethtool.NewEthtool()
+	if err != nil {
+		return
+	}
+	defer tool.Close()
+	for _, name := range interfaces {
+		_ = tool.Change(name, map[string]bool{"tx-udp-segmentation": false})
+	}
 }
 
 // removeJobInterface undoes a set-up that has failed halfway. A connection would otherwise wait for a response that
@@ -105,7 +136,7 @@ func (g *gateway) create(run runConn, p plan) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread() // for good: the thread enters the gateway, and ends with this goroutine
-		done <- g.enterAndConfigure(run, job, p.Interface)
+		done <- g.enterAndConfigure(run, job, p)
 	}()
 	return <-done
 }
@@ -118,7 +149,8 @@ func openOwnNamespace() (int, error) {
 	return fd, nil
 }
 
-func (g *gateway) enterAndConfigure(run runConn, job int, machine jobInterface) (err error) {
+func (g *gateway) enterAndConfigure(run runConn, job int, p plan) (err error) {
+	machine := p.Interface
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("make a second network namespace: %w", err)
 	}
@@ -139,7 +171,7 @@ func (g *gateway) enterAndConfigure(run runConn, job int, machine jobInterface) 
 	if err := netlink.LinkAdd(pair); err != nil {
 		return fmt.Errorf("add a veth pair: %w", noteModule("veth", err))
 	}
-	if err := attachFilter(pair.Index, gatewayFilter()); err != nil {
+	if err := attachFilter(pair.Index, append(ifFenced(p.Mode, dropDatagrams()), gatewayFilter()...)); err != nil {
 		return err
 	}
 	if err := errors.Join(runsupervisor.EnableLoopback(), enableWithoutARP(pair), addGatewayRoutes(pair.Index, machine)); err != nil {

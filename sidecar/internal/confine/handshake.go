@@ -30,15 +30,15 @@ type handshaker struct {
 }
 
 // offerRawSockets runs in the namespace of the job.
-func offerRawSockets(run runConn) error {
-	socket, err := openRawSocket(unix.AF_INET6)
+func offerRawSockets(run runConn, mode control.Mode) error {
+	socket, err := openRawSocket(unix.AF_INET6, mode)
 	if err == nil {
 		err = run.pass(rawIPv6Request, socket)
 	}
 	if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) { // the kernel may lack IPv6
 		return err
 	}
-	socket, err = openRawSocket(unix.AF_INET)
+	socket, err = openRawSocket(unix.AF_INET, mode)
 	if err != nil {
 		return err
 	}
@@ -46,10 +46,17 @@ func offerRawSockets(run runConn) error {
 }
 
 // openRawSocket returns one that sends whole IP packets, and receives none (raw(7)).
-func openRawSocket(family int) (*os.File, error) {
+func openRawSocket(family int, mode control.Mode) (*os.File, error) {
 	fd, err := unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW)
 	if err != nil {
 		return nil, fmt.Errorf("open raw socket: %w", err)
+	}
+	if mode == control.Fenced {
+		err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, ownMark)
+	}
+	if err != nil {
+		unix.Close(fd)
+		return nil, fmt.Errorf("mark a raw socket: %w", err)
 	}
 	return os.NewFile(uintptr(fd), "raw"), nil
 }

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/leftover"
 )
 
 // Under the default fence, the run opens on the machine each TCP port on which its job listens: a mirror. It copies
@@ -34,7 +34,6 @@ type inbound struct {
 	nudge   chan struct{} // asks for a reading at once
 
 	mu          sync.Mutex // held over each reading, and the changes that follow from it
-	diag        diagSocket
 	mirrors     map[jobListener]net.Listener
 	unopened    map[jobListener]bool // by the last reading
 	reserved    map[uint16]int       // by port, the calls of reservePort
@@ -51,12 +50,6 @@ func newInbound(n *Network) *inbound {
 	}
 }
 
-func (in *inbound) setDiagSocket(file *os.File) {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	in.diag.File = file
-}
-
 // mirrorListeners returns when the job has ended, and the mirrors are closed.
 func (in *inbound) mirrorListeners() {
 	n := in.network
@@ -70,6 +63,7 @@ func (in *inbound) mirrorListeners() {
 			timer.Reset(listenersPause)
 		}
 		in.updateMirrors()
+		n.twins.updateTwins()
 	}
 }
 
@@ -143,10 +137,10 @@ func (in *inbound) updateMirrorsLocked() []jobListener {
 // listListenersLocked leaves out those of the relay. It returns none after the end of the job.
 func (in *inbound) listListenersLocked() []jobListener {
 	n := in.network
-	if n.ctx.Err() != nil || in.diag.File == nil {
+	if n.ctx.Err() != nil {
 		return nil
 	}
-	listeners, err := in.diag.listListeners()
+	listeners, err := n.diag.listListeners()
 	if err != nil {
 		text := fmt.Sprintf("%s: only the job itself reaches its servers, because the run cannot list them: %s", n.cfg.Mode.Label(), describeFailure(err))
 		n.explainer.sayOnce("unlisted servers", "", text)
@@ -163,9 +157,7 @@ func (in *inbound) openMirrorsLocked(listeners []jobListener) {
 		if in.mirrors[l] != nil || in.reserved[l.at.Port()] > 0 {
 			continue
 		}
-		var cfg net.ListenConfig
-		cfg.SetMultipathTCP(false) // the copy relies on how plain TCP reports a reset
-		mirror, err := cfg.Listen(n.ctx, l.network, l.at.String())
+		mirror, err := openMirror(n.ctx, l)
 		if err == nil {
 			in.mirrors[l] = mirror
 			n.running.Go(func() { in.acceptLoop(mirror) })
@@ -173,10 +165,58 @@ func (in *inbound) openMirrorsLocked(listeners []jobListener) {
 		}
 		unopened[l] = true
 		if in.unopened[l] {
-			n.explainer.explainUnopenedPort(l.at, err)
+			in.reportUnopenedLocked(l.at, err)
 		}
 	}
 	in.unopened = unopened
+}
+
+func (in *inbound) reportUnopenedLocked(at netip.AddrPort, cause error) {
+	in.network.explainer.explainUnopenedPort(at, cause)
+	if errors.Is(cause, unix.EADDRINUSE) && !in.isMirroredLocked(at) {
+		in.network.notePortInUse(at)
+	}
+}
+
+// notePortInUse takes an address that the machine has while the job listens on it.
+func (n *Network) notePortInUse(at netip.AddrPort) {
+	if !at.Addr().IsLoopback() && leftover.IsFixedPort(at.Port()) {
+		n.portInUse.Store(&at)
+	}
+}
+
+// DescribePortInUse says why a job has failed whose server could start only because of the fence. Otherwise it returns "".
+func (n *Network) DescribePortInUse() string {
+	at := n.portInUse.Load()
+	if at == nil {
+		return ""
+	}
+	return fmt.Sprintf("the job has listened on %s while this machine had that port in use, so other machines reached the older server. "+
+		"Stop that one first, or choose another port", at)
+}
+
+// markedMirror has a marker, by which another run knows that the port is no service of the machine.
+type markedMirror struct {
+	net.Listener
+	marker net.PacketConn // nil if another run has it
+}
+
+func openMirror(ctx context.Context, l jobListener) (net.Listener, error) {
+	var cfg net.ListenConfig
+	cfg.SetMultipathTCP(false) // the copy relies on how plain TCP reports a reset
+	mirror, err := cfg.Listen(ctx, l.network, l.at.String())
+	if err != nil {
+		return nil, err
+	}
+	marker, _ := cfg.ListenPacket(ctx, "unixgram", control.FormatMirrorMarker(l.at))
+	return markedMirror{mirror, marker}, nil
+}
+
+func (m markedMirror) Close() error {
+	if m.marker != nil {
+		defer m.marker.Close()
+	}
+	return m.Listener.Close()
 }
 
 func (in *inbound) acceptLoop(mirror net.Listener) {
@@ -207,13 +247,13 @@ func (in *inbound) serveClient(client *socket) {
 	in.trackConnection(c, true)
 	defer in.trackConnection(c, false)
 	defer context.AfterFunc(n.relay.ctx, func() {
-		if c.hasSentItsEnd.Load() {
-			_ = client.SetLinger(-1) // the kernel delivers the rest, as after the exit of any server
+		if client.IsWriteOver() {
+			client.allowCleanClose() // as after the exit of any server
 		}
 		job.Close()
 		client.Close()
 	})()
-	c.copyBothWays(client)
+	c.copyBothWays(n.relay.ctx, n.cfg.Clock, client)
 }
 
 func toPlainAddress(address net.Addr) netip.AddrPort {
@@ -236,7 +276,9 @@ func (in *inbound) dialJob(f flow) (*net.TCPConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !isFromMachine {
+	if isFromMachine {
+		copyClientOwner(f, socket)
+	} else {
 		err = jobnet.WithFD(socket, func(fd int) error { return bindForeign(fd, f.from) })
 	}
 	if err == nil {
@@ -279,6 +321,3 @@ func (in *inbound) awaitResponses(ctx context.Context) {
 	wait := delivery.Wait[*relayed]{Clock: n.cfg.Clock, Timeout: n.settleTimeout, IsHeldBack: isNeverHeldBack, OnPending: func(*relayed) {}}
 	wait.Await(ctx, connections)
 }
-
-// close is for the time after the last reading.
-func (in *inbound) close() { in.diag.Close() }

@@ -6,15 +6,19 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
+	"sync"
 	"syscall"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
-// This file lists the TCP listeners of the job with sock_diag(7). /proc/net/tcp would walk all connections of the
+// This file lists the sockets of the job with sock_diag(7). /proc/net/tcp would walk all connections of the
 // machine.
 
 // The layout of inet_diag_req_v2 and of inet_diag_msg.
@@ -22,18 +26,23 @@ const (
 	diagRequestLen    = 56
 	diagStatesOffset  = 4
 	diagMessageLen    = 72
+	diagStateOffset   = 1
 	diagPortOffset    = 4
 	diagAddressOffset = 8
+	diagUserOffset    = 64
 	// diagOnlyIPv6 is the attribute INET_DIAG_SKV6ONLY.
 	diagOnlyIPv6 = 11
 	// maxDiagBytes is the most that the kernel puts into one message of a dump.
 	maxDiagBytes = 32 << 10
 )
 
-// jobListener is a TCP socket on which the job listens.
+// jobListener is a socket of the job, usually one that listens.
 type jobListener struct {
 	at      netip.AddrPort
 	network string // as package net names its families: tcp4, tcp6, or tcp for both
+
+	uid         int
+	isConnected bool
 }
 
 func (l jobListener) accepts(at netip.AddrPort) bool {
@@ -51,29 +60,65 @@ func offerDiagSocket(run runConn) error {
 	return run.pass(diagRequest, os.NewFile(uintptr(fd), "diag"))
 }
 
-// diagSocket is that of offerDiagSocket. Only one goroutine may use it at a time.
+// diagSocket is that of offerDiagSocket. Before setFile it finds nothing.
 type diagSocket struct {
-	*os.File
+	mu     sync.Mutex // held from a request to its response
+	file   *os.File
 	buffer []byte
 }
 
+func (d *diagSocket) setFile(file *os.File) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.file = file
+}
+
+func (d *diagSocket) findOwner(f flow) (owner jobnet.SocketOwner, isFound bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_ = jobnet.WithFD(d.file, func(fd int) error { // it may be nil
+		owner, isFound = jobnet.DiagSocket(fd).FindOwner(net.TCPAddrFromAddrPort(f.from), net.TCPAddrFromAddrPort(f.to))
+		return nil
+	})
+	return owner, isFound
+}
+
 func (d *diagSocket) listListeners() ([]jobListener, error) {
-	found, err := d.listFamily(unix.AF_INET)
-	if err != nil {
-		return nil, noteModule("tcp_diag", err)
+	found, err := d.listSockets(unix.IPPROTO_TCP, unix.BPF_TCP_LISTEN)
+	return found, noteModule("tcp_diag", err)
+}
+
+func (d *diagSocket) listDatagramSockets() ([]jobListener, error) {
+	found, err := d.listSockets(unix.IPPROTO_UDP, unix.BPF_TCP_CLOSE, unix.BPF_TCP_ESTABLISHED)
+	return found, noteModule("udp_diag", err)
+}
+
+func (d *diagSocket) listSockets(protocol byte, states ...int) ([]jobListener, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.file == nil {
+		return nil, nil
 	}
-	ofIPv6, _ := d.listFamily(unix.AF_INET6) // the kernel may lack IPv6
+	var wanted uint32
+	for _, state := range states {
+		wanted |= 1 << state
+	}
+	found, err := d.listFamily(unix.AF_INET, protocol, wanted)
+	if err != nil {
+		return nil, err
+	}
+	ofIPv6, _ := d.listFamily(unix.AF_INET6, protocol, wanted) // the kernel may lack IPv6
 	return append(found, ofIPv6...), nil
 }
 
-func (d *diagSocket) listFamily(family byte) (found []jobListener, _ error) {
+func (d *diagSocket) listFamily(family, protocol byte, states uint32) (found []jobListener, _ error) {
 	body := make([]byte, diagRequestLen)
 	body[0] = family
-	body[1] = unix.IPPROTO_TCP
-	binary.NativeEndian.PutUint32(body[diagStatesOffset:], 1<<unix.BPF_TCP_LISTEN)
+	body[1] = protocol
+	binary.NativeEndian.PutUint32(body[diagStatesOffset:], states)
 	request := nl.NewNetlinkRequest(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
 	request.AddRawData(body)
-	if _, err := d.Write(request.Serialize()); err != nil {
+	if _, err := d.file.Write(request.Serialize()); err != nil {
 		return nil, err
 	}
 	for {
@@ -94,7 +139,7 @@ func (d *diagSocket) readMessages() ([]syscall.NetlinkMessage, error) {
 	if d.buffer == nil {
 		d.buffer = make([]byte, maxDiagBytes)
 	}
-	size, err := d.Read(d.buffer)
+	size, err := d.file.Read(d.buffer)
 	if err != nil {
 		return nil, err
 	}
@@ -119,6 +164,8 @@ func parseListener(family byte, message []byte) jobListener {
 		address = netip.AddrFrom4([4]byte(message[diagAddressOffset:]))
 	}
 	l := jobListener{at: netip.AddrPortFrom(address, binary.BigEndian.Uint16(message[diagPortOffset:])), network: "tcp"}
+	l.uid = int(binary.NativeEndian.Uint32(message[diagUserOffset:]))
+	l.isConnected = message[diagStateOffset] == unix.BPF_TCP_ESTABLISHED
 	attributes, _ := nl.ParseRouteAttrAsMap(message[diagMessageLen:]) // none after an error
 	switch onlyIPv6 := attributes[diagOnlyIPv6].Value; {
 	case address.Is4():

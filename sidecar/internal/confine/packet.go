@@ -3,10 +3,12 @@
 package confine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"net/netip"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -20,7 +22,9 @@ const (
 
 	tcpSequenceOffset = 4
 	tcpFlagsOffset    = 13
-	udpLengthOffset   = 4
+
+	udpDestinationOffset = 2
+	udpLengthOffset      = 4
 )
 
 // Flags of a TCP header.
@@ -56,6 +60,7 @@ const (
 	staleACKReset             // the sender rejects a segment of no connection of its own
 	datagramRefused           // nothing has taken a UDP packet
 	pingSent
+	datagramSent
 )
 
 // event is a captured packet. Its flow is that of the SYN or datagram which it is about.
@@ -63,6 +68,9 @@ type event struct {
 	kind eventKind
 	flow
 	sequence uint32 // of the SYN
+	payload  []byte // of the datagram, or its beginning. It is valid until the next packet is read
+
+	capturedAt time.Time // only under the default fence
 }
 
 // ipPacket is a packet without its IP header. It may be truncated.
@@ -95,6 +103,8 @@ func parseEvent(packet []byte) event {
 	switch {
 	case p.protocol == unix.IPPROTO_TCP && len(p.payload) >= tcpHeaderLen:
 		return parseSegment(p)
+	case p.isDatagramOfJob():
+		return event{kind: datagramSent, flow: p.flow(), payload: p.payload[udpHeaderLen:]}
 	case p.protocol == unix.IPPROTO_ICMP && len(p.payload) >= icmpHeaderLen:
 		return parseICMP(p, icmpEchoRequest, icmpUnreachable)
 	case p.protocol == unix.IPPROTO_ICMPV6 && len(p.payload) >= icmpHeaderLen:
@@ -124,7 +134,7 @@ func parseICMP(p ipPacket, echoRequest, unreachable byte) event {
 	case p.payload[0] == echoRequest:
 		return event{kind: pingSent, flow: flow{from: netip.AddrPortFrom(p.from, 0), to: netip.AddrPortFrom(p.to, 0)}}
 	case p.payload[0] == unreachable && quoted.isDatagramOfJob():
-		return event{kind: datagramRefused, flow: quoted.flow()}
+		return event{kind: datagramRefused, flow: quoted.flow(), payload: quoted.payload[udpHeaderLen:]}
 	}
 	return event{}
 }
@@ -172,6 +182,16 @@ func buildUnreachable(sent flow, protocol byte, sequence uint32, why unreachable
 	return p.marshal()
 }
 
+func buildDatagram(d datagram) []byte {
+	message := binary.BigEndian.AppendUint16(appendPorts(nil, d.flow), uint16(udpHeaderLen+len(d.payload)))
+	message = slices.Concat(message, []byte{0, 0}, d.payload)
+	p := ipPacket{from: d.from.Addr(), to: d.to.Addr(), protocol: unix.IPPROTO_UDP, payload: message}
+	padding := make([]byte, len(message)%2)
+	sum := sumBytes(p.appendPseudoHeader(nil), message, padding)
+	binary.BigEndian.PutUint16(message[6:], cmp.Or(sum, math.MaxUint16)) // 0 would stand for none (RFC 768)
+	return p.marshal()
+}
+
 func appendPorts(b []byte, f flow) []byte {
 	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(b, f.from.Port()), f.to.Port())
 }
@@ -196,7 +216,7 @@ func (p ipPacket) marshal() []byte {
 	return slices.Concat(header, p.from.AsSlice(), p.to.AsSlice(), p.payload)
 }
 
-// sumBytes returns the checksum of RFC 1071. Each part must have an even length.
+// sumBytes returns the checksum of RFC 1071. The parts together must have an even length.
 func sumBytes(parts ...[]byte) uint16 {
 	var sum uint32
 	for word := range slices.Chunk(slices.Concat(parts...), 2) {

@@ -42,7 +42,7 @@ func TestParseEvent(t *testing.T) {
 		require.Equal(t, pingSent, parseEvent(buildPing(f)).kind)
 		require.Zero(t, parseEvent(buildSegment(f, tcpSYN|tcpACK, 7, 1)))
 		require.Zero(t, parseEvent(buildReset(f, 7)), "the run's own refusal begins no attempt")
-		require.Equal(t, event{kind: datagramRefused, flow: f}, parseEvent(buildUnreachable(f, unix.IPPROTO_UDP, udpHeaderLen<<16, portUnreachable())))
+		require.Equal(t, event{kind: datagramRefused, flow: f, payload: []byte{}}, parseEvent(buildUnreachable(f, unix.IPPROTO_UDP, udpHeaderLen<<16, portUnreachable())))
 		require.Zero(t, parseEvent(buildUnreachable(f, unix.IPPROTO_UDP, 0, portUnreachable())), "and its own error is no blocked packet")
 	}
 }

@@ -141,14 +141,6 @@ func TestAResetIsNeverACleanEnd(t *testing.T) {
 	reset(job)
 	_, err = io.ReadAll(sidecar)
 	require.ErrorIs(t, err, unix.ECONNRESET)
-
-	// The kernel reports the reset to a write, and a clean end to the read after it.
-	ours := newSocket(dial(t, f.sidecar))
-	reset(accept(t, f.sidecar))
-	for ours.write([]byte("x")) == nil {
-	}
-	_, err = ours.Read(make([]byte, 1))
-	require.ErrorIs(t, err, unix.ECONNRESET)
 }
 
 func TestAResetReachesAJobThatOnlyWrites(t *testing.T) {

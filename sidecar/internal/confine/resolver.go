@@ -102,11 +102,8 @@ func (r *resolver) serveDatagrams(c *net.UDPConn) {
 func parseDestination(oob []byte) (to netip.AddrPort) {
 	messages, _ := unix.ParseSocketControlMessage(oob) // none after an error
 	for _, m := range messages {
-		switch at, _ := unix.ParseOrigDstAddr(&m); at := at.(type) {
-		case *unix.SockaddrInet4:
-			to = netip.AddrPortFrom(netip.AddrFrom4(at.Addr), dnsPort)
-		case *unix.SockaddrInet6:
-			to = netip.AddrPortFrom(netip.AddrFrom16(at.Addr), dnsPort)
+		if at, err := unix.ParseOrigDstAddr(&m); err == nil {
+			to = netip.AddrPortFrom(toAddrPort(at).Addr(), dnsPort)
 		}
 	}
 	return to

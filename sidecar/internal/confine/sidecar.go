@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -66,6 +67,18 @@ func (s sidecarClient) askForProviders(ctx context.Context) (providers jobnet.Pr
 	request := jobnet.ConnectRequest{ListProviders: &jobnet.ListProvidersRequest{}}
 	err := s.retryDuringRestart(ctx, func(ctx context.Context) error { return s.askQuestion(ctx, request, &providers) })
 	return providers, err
+}
+
+// CheckSocketsArrive fails if a sidecar gets no descriptors from this process. It passes if that does not respond.
+func CheckSocketsArrive(ctx context.Context, socket string) error {
+	sample, _ := jobnet.NewTCPSocket(netip.IPv4Unspecified()) // without one, the network cannot be built either
+	defer sample.Close()                                      // unless it was sent
+	var providers jobnet.ProvidersResponse
+	request := jobnet.ConnectRequest{ListProviders: &jobnet.ListProvidersRequest{Socket: sample}}
+	if newSidecarClient(Config{Socket: socket}).askQuestion(ctx, request, &providers) == nil && providers.LacksSocket {
+		return jobnet.ErrSocketLost
+	}
+	return nil
 }
 
 // hasProviderForHost reports whether a provider of a hold has this very name, at any port.

@@ -117,9 +117,11 @@ func listMountSteps(run runConn, p plan) []step {
 	if p.Mode == control.Confined {
 		steps = append(steps,
 			step{isRequired: p.ExpectsNetwork, run: m.mountForSSH},
-			step{isRequired: p.ExpectsNetwork, run: func() error { return m.mountForResolvers(run) }},
 			step{run: func() error { return m.mountForDaemons(run, p.EngineSockets) }},
 		)
+	}
+	if p.NeedsNames {
+		steps = append(steps, step{isRequired: p.ExpectsNetwork, run: func() error { return m.mountForResolvers(run) }})
 	}
 	if p.CoversLater {
 		steps = append(steps, step{run: func() error { return m.allowLaterMounts(run) }})

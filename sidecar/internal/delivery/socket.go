@@ -3,6 +3,7 @@
 package delivery
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/clock"
 )
 
 // This file asks the kernel about the queues of a socket. A closed socket has empty ones.
@@ -49,6 +52,16 @@ func HasUnackedData(c syscall.Conn) bool {
 		return unacked > 1
 	}
 	return unacked > 0
+}
+
+// AwaitAcked blocks until the other end has all data or takes no more, or until ctx ends.
+func AwaitAcked(ctx context.Context, clk clock.Clock, c syscall.Conn) {
+	pauses := clock.NewBackoff(firstPollInterval, maxPollInterval, 0)
+	for HasUnackedData(c) && !isEndedByPeer(c) {
+		if clock.Wait(ctx, clk, pauses.NextBackOff()) != nil {
+			return
+		}
+	}
 }
 
 // IsEndAcked reports whether the other end of a TCP connection has acknowledged the end of the stream, and has not
@@ -94,15 +107,18 @@ func readTCPInfo(c syscall.Conn) (*unix.TCPInfo, error) {
 
 // Poll returns the events of a socket at this moment, among those wanted and those that poll(2) always reports.
 func Poll(c syscall.Conn, wanted int16) (events int16, _ error) {
-	return Ask(c, func(fd int) (int16, error) {
-		polled := []unix.PollFd{{Fd: int32(fd), Events: wanted}}
-		for {
-			_, err := unix.Poll(polled, 0)
-			if !errors.Is(err, unix.EINTR) {
-				return polled[0].Revents, err
-			}
+	return Ask(c, func(fd int) (int16, error) { return PollDescriptor(fd, wanted) })
+}
+
+// PollDescriptor is Poll for a caller that has the descriptor.
+func PollDescriptor(fd int, wanted int16) (events int16, _ error) {
+	polled := []unix.PollFd{{Fd: int32(fd), Events: wanted}}
+	for {
+		_, err := unix.Poll(polled, 0)
+		if !errors.Is(err, unix.EINTR) {
+			return polled[0].Revents, err
 		}
-	})
+	}
 }
 
 // HasPeerClosed reports whether the other end has ended its half, also if data is unread.

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/pipe"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -59,18 +60,17 @@ func countCallerQueue(local, remote net.Addr) (bytes int64, isKnown bool) {
 	if !isHere || !isTCP {
 		return 0, false
 	}
-	found, isKnown := findSocketByNetlink(from, to)
-	return int64(found.SendQueue), isKnown
+	return jobnet.CountSendQueue(from, to)
 }
 
 // CallerSocket returns the socket at the other end of a TCP connection on this machine.
-func CallerSocket(c net.Conn) (SocketOwner, error) {
+func CallerSocket(c net.Conn) (jobnet.SocketOwner, error) {
 	from, isTCP := c.RemoteAddr().(*net.TCPAddr)
 	to, _ := c.LocalAddr().(*net.TCPAddr)
 	if !isTCP || to == nil {
-		return SocketOwner{}, errCallerGone
+		return jobnet.SocketOwner{}, errCallerGone
 	}
-	if owner, ok := socketOwnerByNetlink(from, to); ok {
+	if owner, ok := jobnet.FindSocketOwner(from, to); ok {
 		return owner, nil
 	}
 	return socketOwnerByProc(from, to)

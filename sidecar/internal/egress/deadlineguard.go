@@ -103,6 +103,9 @@ func (t *GuardedConn) BeginWrite(socket syscall.Conn) {
 	t.socket = socket
 	t.hasSent = true
 	t.isWriting = true
+	if paced, ok := socket.(*PacedSocket); ok {
+		paced.guard.Store(t)
+	}
 	if t.unwatch == nil && !t.isEnded {
 		t.armWatchdogLocked()
 	}
@@ -113,6 +116,9 @@ func (t *GuardedConn) EndWrite() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.isWriting = false
+	if paced, ok := t.socket.(*PacedSocket); ok {
+		paced.guard.Store(nil)
+	}
 }
 
 // MarkSent is for work that goes on without a connection, such as a container.
@@ -129,6 +135,12 @@ func (t *GuardedConn) EndWrites() {
 	if t.stopWaiting != nil {
 		t.stopWaiting()
 	}
+}
+
+func (t *GuardedConn) hasEnded() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.isEnded
 }
 
 // MayOutlast reports whether the connection stays open while a lease is suspended. No byte can leave then, not even

@@ -10,127 +10,26 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
-// SocketOwner is the user of a socket, and the inode by which /proc/PID/fd names the socket.
-type SocketOwner struct{ UID, Inode uint32 }
-
-// socketID is struct inet_diag_sockid of sock_diag(7).
-type socketID struct {
-	LocalPort, RemotePort [2]byte
-	Local, Remote         [16]byte
-	Interface             uint32
-	Cookie                [2]uint32
-}
-
-// sockDiagRequest is a netlink message with struct inet_diag_req_v2.
-type sockDiagRequest struct {
-	unix.NlMsghdr
-	Family, Protocol uint8
-	_                uint16
-	States           uint32
-	ID               socketID
-}
-
-// sockDiagResponse is a netlink message with struct inet_diag_msg.
-type sockDiagResponse struct {
-	unix.NlMsghdr
-	_          uint32 // family, state and timers
-	ID         socketID
-	_          [2]uint32 // expiry and receive queue
-	SendQueue  uint32
-	UID, Inode uint32
-}
-
-// socketOwnerByNetlink asks the kernel for the user of the one TCP socket between two addresses. It reports
-// false if it gets no usable response, for example because this process may not use netlink.
-func socketOwnerByNetlink(local, remote *net.TCPAddr) (owner SocketOwner, ok bool) {
-	return toOwner(findSocketByNetlink(local, remote))
-}
-
-func findSocketByNetlink(local, remote *net.TCPAddr) (found sockDiagResponse, ok bool) {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
-	if err != nil {
-		return found, false
-	}
-	defer unix.Close(fd)
-	return DiagSocket(fd).findSocket(local, remote)
-}
-
-// toOwner returns false for a socket that its process has closed, which has no inode.
-func toOwner(found sockDiagResponse, isFound bool) (owner SocketOwner, ok bool) {
-	return SocketOwner{found.UID, found.Inode}, isFound && found.Inode != 0
-}
-
-// DiagSocket is the descriptor of a socket for sock_diag(7). It sees the network namespace in which it was made.
-type DiagSocket int
-
-// FindOwner returns the user of the TCP socket between two addresses, or of a listener if remote is zero.
-func (d DiagSocket) FindOwner(local, remote *net.TCPAddr) (owner SocketOwner, ok bool) {
-	return toOwner(d.findSocket(local, remote))
-}
-
-func (d DiagSocket) findSocket(local, remote *net.TCPAddr) (found sockDiagResponse, ok bool) {
-	const all = ^uint32(0)
-	q := sockDiagRequest{Family: unix.AF_INET6, Protocol: unix.IPPROTO_TCP, States: all, ID: socketID{Cookie: [2]uint32{all, all}}}
-	q.NlMsghdr = unix.NlMsghdr{Len: uint32(binary.Size(q)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST}
-	if local.IP.To4() != nil {
-		q.Family = unix.AF_INET // this also finds a socket of both families
-	}
-	copy(q.ID.Local[:], toIPv4IfPossible(local.IP))
-	copy(q.ID.Remote[:], toIPv4IfPossible(remote.IP))
-	binary.BigEndian.PutUint16(q.ID.LocalPort[:], uint16(local.Port))
-	binary.BigEndian.PutUint16(q.ID.RemotePort[:], uint16(remote.Port))
-	a, err := q.roundTrip(int(d))
-	// Without such a socket the kernel responds with one that listens on the local port, whose remote port
-	// is 0 (inet_diag_find_one_icsk).
-	return a, err == nil && a.Type == unix.SOCK_DIAG_BY_FAMILY && a.ID.RemotePort == q.ID.RemotePort
-}
-
-func (q sockDiagRequest) roundTrip(fd int) (a sockDiagResponse, err error) {
-	if err := unix.Connect(fd, &unix.SockaddrNetlink{}); err != nil { // from here on only the kernel can send to it
-		return a, err
-	}
-	text, err := binary.Append(make([]byte, 0, 1024), binary.NativeEndian, q)
-	if err == nil {
-		_, err = unix.Write(fd, text) // the kernel responds before this returns
-	}
-	if err != nil {
-		return a, err
-	}
-	n, from, err := unix.Recvfrom(fd, text[:cap(text)], unix.MSG_DONTWAIT)
-	if sender, ok := from.(*unix.SockaddrNetlink); err != nil || !ok || sender.Pid != 0 {
-		return a, errors.Join(errors.New("no response from the kernel"), err)
-	}
-	_, err = binary.Decode(text[:n], binary.NativeEndian, &a)
-	return a, err
-}
-
-func toIPv4IfPossible(ip net.IP) net.IP {
-	if four := ip.To4(); four != nil {
-		return four
-	}
-	return ip
-}
-
 // socketOwnerByProc scans the tables of all sockets, which takes milliseconds.
-func socketOwnerByProc(local, remote *net.TCPAddr) (SocketOwner, error) {
+func socketOwnerByProc(local, remote *net.TCPAddr) (jobnet.SocketOwner, error) {
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} { // a caller's socket may be of both families
 		switch owner, ok, err := findOwnerInTable(table, formatProcNetAddress(local), formatProcNetAddress(remote)); {
 		case ok:
 			return owner, nil
 		case err != nil && !errors.Is(err, os.ErrNotExist):
-			return SocketOwner{}, fmt.Errorf("look for the caller: %w", err)
+			return jobnet.SocketOwner{}, fmt.Errorf("look for the caller: %w", err)
 		}
 	}
-	return SocketOwner{}, errCallerGone
+	return jobnet.SocketOwner{}, errCallerGone
 }
 
 // formatProcNetAddress returns the suffix by which an address appears in /proc/net/tcp and tcp6.
 func formatProcNetAddress(a *net.TCPAddr) string {
 	text := ""
-	for ip := toIPv4IfPossible(a.IP); len(ip) > 0; ip = ip[4:] {
+	for ip := jobnet.ToIPv4IfPossible(a.IP); len(ip) > 0; ip = ip[4:] {
 		text += fmt.Sprintf("%08X", binary.NativeEndian.Uint32(ip))
 	}
 	return fmt.Sprintf("%s:%04X", text, a.Port)
@@ -138,7 +37,7 @@ func formatProcNetAddress(a *net.TCPAddr) string {
 
 // findOwnerInTable reads a table of /proc/net up to the socket between two addresses, and returns its user.
 // One that its process has closed has no owner any more.
-func findOwnerInTable(table, local, remote string) (owner SocketOwner, ok bool, err error) {
+func findOwnerInTable(table, local, remote string) (owner jobnet.SocketOwner, ok bool, err error) {
 	const (
 		localField  = 1
 		remoteField = 2
@@ -158,7 +57,7 @@ func findOwnerInTable(table, local, remote string) (owner SocketOwner, ok bool, 
 		}
 		uid, err := strconv.ParseUint(fields[uidField], 10, 32)
 		inode, inodeErr := strconv.ParseUint(fields[inodeField], 10, 32)
-		return SocketOwner{uint32(uid), uint32(inode)}, err == nil && inodeErr == nil && inode != 0, nil
+		return jobnet.SocketOwner{UID: uint32(uid), Inode: uint32(inode)}, err == nil && inodeErr == nil && inode != 0, nil
 	}
 	return owner, false, lines.Err()
 }

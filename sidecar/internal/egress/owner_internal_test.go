@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 // A closed socket and a port without a connection have no owner. The kernel reports root for the
@@ -30,7 +31,7 @@ func TestBothWaysNameOnlyTheOwnerOfAnOpenSocket(t *testing.T) {
 	owner, err := socketOwnerByProc(from, to)
 	require.NoError(t, err)
 	require.EqualValues(t, want, owner.UID)
-	if same, ok := socketOwnerByNetlink(from, to); ok {
+	if same, ok := jobnet.FindSocketOwner(from, to); ok {
 		require.Equal(t, owner, same)
 	} else {
 		t.Log("this kernel does not answer sock_diag")
@@ -38,7 +39,7 @@ func TestBothWaysNameOnlyTheOwnerOfAnOpenSocket(t *testing.T) {
 
 	require.NoError(t, caller.Close())
 	for _, pair := range [][2]*net.TCPAddr{{to, {IP: to.IP, Port: 1}}, {from, to}} {
-		_, ok := socketOwnerByNetlink(pair[0], pair[1])
+		_, ok := jobnet.FindSocketOwner(pair[0], pair[1])
 		require.False(t, ok)
 		_, err := socketOwnerByProc(pair[0], pair[1])
 		require.ErrorIs(t, err, errCallerGone)

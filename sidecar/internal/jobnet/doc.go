@@ -13,6 +13,8 @@
 // carries the messages of connect.go, and the job's socket. For a unix:// provider it also carries the socket
 // to that. Package forward is the sidecar's side.
 //
+// A run with the default fence sends "POST /datagrams" for the UDP of its job (datagrams.go).
+//
 // Each run sends "POST /release-file" once, and gets the descriptor of a file of package storedrelease.
 // A run with --confine also sends "POST /confinement", with a ConfinementReport. It sends "POST /bypass" before
 // its job can act without the sidecar.
@@ -27,4 +29,8 @@
 // # Not guaranteed
 //
 // That a listener outlives the sidecar. The client has to ask the next one again.
+//
+// To test it:
+//
+//	go test ./sidecar/internal/jobnet ./sidecar/internal/egress/... ./sidecar/internal/confine
 package jobnet

@@ -18,6 +18,10 @@ import (
 // ErrNoTCPSocket is returned for a descriptor of another kind.
 var ErrNoTCPSocket = errors.New("the descriptor is no TCP socket")
 
+// ErrSocketLost is for a message that has come without its descriptor.
+var ErrSocketLost = errors.New("a socket of the run has not reached the sidecar. A relay such as socat passes no descriptors: " +
+	"give the job the sidecar's own socket, as by a mount of its folder. If it has that, the sidecar has too many open files")
+
 // Socket is an *os.File or a connection.
 type Socket interface {
 	io.Closer
@@ -85,6 +89,19 @@ func CheckTCPSocket(socket *os.File) error {
 	return WithFD(socket, func(fd int) error {
 		if !IsTCPSocket(fd) {
 			return ErrNoTCPSocket
+		}
+		return nil
+	})
+}
+
+// CheckUDPSocket fails unless a file is a UDP socket that can send to the address. The file may be nil.
+func CheckUDPSocket(socket *os.File, to netip.Addr) error {
+	if socket == nil {
+		return ErrSocketLost
+	}
+	return WithFD(socket, func(fd int) error {
+		if !IsSocketOf(fd, Family(to), unix.IPPROTO_UDP) {
+			return errors.New("the descriptor is no UDP socket of that family")
 		}
 		return nil
 	})

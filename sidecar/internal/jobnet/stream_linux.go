@@ -38,6 +38,9 @@ type Stream struct {
 // OpenStream connects to the socket of a sidecar, and sends the request. The end of ctx closes the stream only
 // during this call.
 func OpenStream(ctx context.Context, socket string, r ConnectRequest) (*Stream, error) {
+	if r.SendDatagrams != nil {
+		return OpenUpgraded(ctx, socket, DatagramsPath, DatagramsProtocol, r)
+	}
 	return OpenUpgraded(ctx, socket, ConnectPath, ConnectProtocol, r)
 }
 
@@ -105,18 +108,24 @@ func OpenUpgraded(ctx context.Context, socket, path, protocol string, r any) (*S
 }
 
 func (s *Stream) sendRequest(r any) error {
-	if connect, ok := r.(ConnectRequest); ok && connect.Dial != nil && connect.Dial.Socket != nil {
-		return s.sendWithSocket(r, connect.Dial.Socket)
+	switch connect, _ := r.(ConnectRequest); {
+	case connect.Dial != nil && connect.Dial.Socket != nil:
+		return s.SendWithSocket(r, connect.Dial.Socket)
+	case connect.ListProviders != nil && connect.ListProviders.Socket != nil:
+		return s.SendWithSocket(r, connect.ListProviders.Socket)
 	}
 	return s.Send(r)
 }
 
-// ReceiveRequest reads what OpenStream has sent. The caller must close the Socket of a DialRequest.
+// ReceiveRequest reads what OpenStream has sent. The caller must close the Socket of a request.
 func (s *Stream) ReceiveRequest() (r ConnectRequest, _ error) {
 	socket, err := s.ReceiveWithSocket(&r)
-	if err == nil && r.Dial != nil {
+	switch {
+	case err == nil && r.Dial != nil:
 		r.Dial.Socket = socket
-	} else {
+	case err == nil && r.ListProviders != nil:
+		r.ListProviders.Socket = socket
+	default:
 		socket.Close()
 	}
 	return r, err
@@ -178,10 +187,11 @@ func (s *Stream) ReceiveWithSocket(message any) (*os.File, error) {
 // SendSocket passes a socket on, and closes it. The receiver gets it only after that. So no paused sender
 // has a copy that would keep the connection open.
 func (s *Stream) SendSocket(socket Socket) error {
-	return s.sendWithSocket(encodedRunMessage{}, socket)
+	return s.SendWithSocket(encodedRunMessage{}, socket)
 }
 
-func (s *Stream) sendWithSocket(message any, socket Socket) error {
+// SendWithSocket is SendSocket with a message.
+func (s *Stream) SendWithSocket(message any, socket Socket) error {
 	line, err := json.Marshal(message)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
@@ -34,7 +35,7 @@ type sender struct {
 func (s sender) isDescendant() bool { return s.process != s.controller }
 
 // findSocket returns the caller's end of the connection.
-func (c *caller) findSocket() (egress.SocketOwner, *gate.Refusal) {
+func (c *caller) findSocket() (jobnet.SocketOwner, *gate.Refusal) {
 	socket, err := egress.CallerSocket(c.conn)
 	if err == nil {
 		err = checkConnected(c.conn)
@@ -57,7 +58,7 @@ func checkConnected(c *net.TCPConn) error {
 }
 
 // findSender looks only at the controllers and their descendants, so other processes cost nothing.
-func findSender(socket egress.SocketOwner, controllers []process) sender {
+func findSender(socket jobnet.SocketOwner, controllers []process) sender {
 	for _, controller := range controllers {
 		if controller.hasSocket(socket) {
 			return sender{controller, controller}
@@ -76,7 +77,7 @@ func findSender(socket egress.SocketOwner, controllers []process) sender {
 
 // findCandidate returns the process that writes the Lease, if no known controller does. Only the first such
 // write on a connection reads every process of the machine.
-func (c *caller) findCandidate(socket egress.SocketOwner) (process, *gate.Refusal) {
+func (c *caller) findCandidate(socket jobnet.SocketOwner) (process, *gate.Refusal) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.candidate.hasSocket(socket) {
@@ -96,7 +97,7 @@ func (c *caller) findCandidate(socket egress.SocketOwner) (process, *gate.Refusa
 }
 
 // findOldestHolder returns the oldest process with the socket: between fork and exec a child has it too.
-func findOldestHolder(socket egress.SocketOwner, pids []int) (_ process, found bool) {
+func findOldestHolder(socket jobnet.SocketOwner, pids []int) (_ process, found bool) {
 	holders := listHolders(socket, pids)
 	if len(holders) == 0 {
 		return process{}, false
@@ -105,7 +106,7 @@ func findOldestHolder(socket egress.SocketOwner, pids []int) (_ process, found b
 }
 
 // listHolders returns those of the processes that have the socket open.
-func listHolders(socket egress.SocketOwner, pids []int) (holders []process) {
+func listHolders(socket jobnet.SocketOwner, pids []int) (holders []process) {
 	for _, pid := range pids {
 		identified, err := observe.Identify(pid)
 		p := process{pid: pid, startTime: identified.StartTime, uid: socket.UID}
@@ -116,7 +117,7 @@ func listHolders(socket egress.SocketOwner, pids []int) (holders []process) {
 	return holders
 }
 
-func (p process) hasSocket(socket egress.SocketOwner) bool {
+func (p process) hasSocket(socket jobnet.SocketOwner) bool {
 	if !observe.HasSocket(p.pid, socket.Inode) {
 		return false
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -119,7 +119,7 @@ func (l *leadership) explainUncovered(p process) *gate.Refusal {
 
 // checkNotInherited is for a connection that is older than the hold. An old child may have inherited it, and
 // nothing tells its requests from those of the leader. That child may be an orphan, so this reads every process.
-func (l *leadership) checkNotInherited(socket egress.SocketOwner) *gate.Refusal {
+func (l *leadership) checkNotInherited(socket jobnet.SocketOwner) *gate.Refusal {
 	pids, err := observe.ListPIDs()
 	if err != nil {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "find the calling process: " + err.Error()}

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# A job with three writers. Each sends numbered records and waits for the response to each. None is sent twice.
+# A job with four writers. Each sends numbered records and waits for the response to each. None is sent twice.
 # The job ends when the file /tmp/JOB.end exists, with 0 if every write has succeeded. It ignores SIGTERM.
-job=$1 host=$2 line_port=$3 http_port=$4
-delay=$5 # between two records of a writer, in seconds
+job=$1 host=$2 line_port=$3 http_port=$4 udp_port=$5
+delay=$6 # between two records of a writer, in seconds
 
 trap '' TERM PIPE
 
@@ -20,6 +20,10 @@ write_kept() { # NUMBER
 
 write_new() { # NUMBER
     send_line new "$1" 3<>"/dev/tcp/$host/$line_port"
+}
+
+write_udp() { # NUMBER
+    send_line udp "$1"
 }
 
 write_http() { # NUMBER
@@ -50,4 +54,6 @@ keep_writing write_new &
 new=$!
 keep_writing write_http 3<>"/dev/tcp/$host/$http_port" &
 http=$!
-wait "$kept" && wait "$new" && wait "$http"
+keep_writing write_udp 3<>"/dev/udp/$host/$udp_port" &
+udp=$!
+wait "$kept" && wait "$new" && wait "$http" && wait "$udp"

@@ -71,13 +71,14 @@ func (r *checkRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 		end.skipsRelease = true
 	}
 	result := judgeCommand(end)
+	hiddenFailure := cmp.Or(end.UnfinishedWork, end.undelivered, end.portInUse)
 	switch {
 	case takePendingSignal(stop):
 		return nil, end, errInterrupted
 	case err != nil:
 		return nil, end, err
-	case end.UnfinishedWork != "" || end.undelivered != "":
-		return nil, end, &checkError{scope: hold.Scope(), why: cmp.Or(end.UnfinishedWork, end.undelivered)}
+	case hiddenFailure != "":
+		return nil, end, &checkError{scope: hold.Scope(), why: hiddenFailure}
 	case result.Status == lease.JobFailed:
 		return nil, end, &checkError{scope: hold.Scope(), why: "the check ended with " + wrap.DescribeExitCode(result.ExitCode)}
 	case result.Status != lease.JobSucceeded: // as after Ctrl-C, which does not reach this process

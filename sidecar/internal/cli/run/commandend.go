@@ -20,6 +20,8 @@ type commandEnd struct {
 	drainResult
 	// wasSudoRefused is true if only the fence has kept sudo from working. The script may have ignored that.
 	wasSudoRefused bool
+	// portInUse says why a server of the job has got no client. It is empty if all could have started without the fence.
+	portInUse string
 	// hasCrashed is true if the command exited by itself as if killed, and could only act through the sidecar.
 	hasCrashed bool
 	// mayHaveBypassed is true if the command has not succeeded, and may have bypassed the sidecar.
@@ -59,7 +61,7 @@ func judgeCommand(end commandEnd) lease.JobResult {
 		return lease.JobResult{Status: lease.JobFailed, ExitCode: code}
 	case end.undelivered != "":
 		return lease.JobResult{Status: lease.JobFailed, ExitCode: via.ExitUnfinishedWork}
-	case end.UnfinishedWork != "" || end.wasSudoRefused:
+	case end.UnfinishedWork != "" || end.wasSudoRefused || end.portInUse != "":
 		return lease.JobResult{Status: lease.JobFailed, ExitCode: via.ExitUnfinishedWork}
 	case end.Verdict != nil || end.WasCancelled:
 		return lease.JobResult{}

@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/via"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
@@ -38,6 +39,8 @@ type commandRunner struct {
 	isNested bool
 	// remote is the job of `forgeyard run --via`. It is nil if the command runs on this machine.
 	remote *via.Server
+	// leftoverRules are read by startCommand.
+	leftoverRules leftover.Rules
 }
 
 // run returns the end of the command with its result. An error says that it has not started.
@@ -81,9 +84,12 @@ func (r *commandRunner) runLocalCommand() (commandEnd, error) {
 }
 
 func (r *commandRunner) startCommand(options ...func(*supervise.Spec)) (*supervise.Group, error) {
+	rules := make(chan leftover.Rules, 1)
+	go func() { rules <- leftover.ReadRules(r.findJobKind()) }()
 	if err := r.registerCommand(); err != nil {
 		return nil, err
 	}
+	r.leftoverRules = <-rules
 	if err := r.awaitConfirmation(); err != nil {
 		return nil, err
 	}
@@ -93,6 +99,21 @@ func (r *commandRunner) startCommand(options ...func(*supervise.Spec)) (*supervi
 	}
 	r.report.reportRunning(group)
 	return group, nil
+}
+
+// findJobKind says what the leftovers of the command can break.
+func (r *commandRunner) findJobKind() leftover.JobKind {
+	kind := leftover.Test
+	for _, p := range r.parts {
+		switch {
+		case p.IsShared() || p.Scope().Kind() == scope.Device:
+		case p.Scope().Kind().Deploys():
+			return leftover.Deployment
+		default:
+			kind = ""
+		}
+	}
+	return kind
 }
 
 // registerCommand tells the sidecar that a command works under the hold. If the hold ends from then on and is
@@ -170,6 +191,7 @@ func (r *commandRunner) watchCommand(g *supervise.Group) commandEnd {
 	w := r.newWatcher()
 	w.Group = g
 	w.FindFence = func() leftover.Fence { return r.network.findFence(r.hold) }
+	w.LeftoverRules = r.leftoverRules
 	w.AbortTime = wrap.FindAbortTime(r.app.Process)
 	w.Hold.ReportPaused = func(id int64) {
 		go func() { _ = r.hold.ReportPaused(r.hold.Context(), id) }() // without the report, the hold is lost at its deadline
@@ -186,6 +208,7 @@ func (r *commandRunner) watchCommand(g *supervise.Group) commandEnd {
 		Ending:         w.Ending(g.Code()),
 		drainResult:    drained,
 		wasSudoRefused: toolwrap.WasSudoRefused(r.network.sshFolder),
+		portInUse:      r.network.describePortInUse(),
 		isOutputRead:   shell.IsOutputRead(),
 	}
 }

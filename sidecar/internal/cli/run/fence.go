@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
@@ -28,6 +29,12 @@ func (c fenceChoice) isConfined() bool { return c == confined || control.IsConfi
 
 // sidecarQuestionTimeout is short, because a sidecar that does not respond must not delay the end of a run.
 const sidecarQuestionTimeout = time.Second
+
+func checkSocketsArrive(socket string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), sidecarQuestionTimeout)
+	defer cancel()
+	return confine.CheckSocketsArrive(ctx, socket)
+}
 
 func (c fenceChoice) describeError(err error) string {
 	if c != defaultFence {

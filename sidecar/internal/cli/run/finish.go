@@ -43,6 +43,8 @@ func (r *scopeRun) finishAfterCommand(ctx context.Context, releaser *releaser, n
 		return r.report.finishWithCommandCode(0)
 	case end.UnfinishedWork != "":
 		return r.report.finishWithStatus(code, "unfinished-work", end.UnfinishedWork)
+	case end.portInUse != "" && end.Code == 0:
+		return r.report.finishWithStatus(code, "port-in-use", end.portInUse)
 	case code == 0:
 		return r.report.finishCancelled()
 	}

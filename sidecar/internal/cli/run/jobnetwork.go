@@ -3,6 +3,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,15 +80,16 @@ func (n *jobNetwork) prepareNetwork() error {
 		return nil
 	}
 	mode := n.choice.askedMode()
-	linked := make(chan struct{})
-	go func() {
-		defer close(linked)
-		n.linkWrappers(mode)
-	}()
+	var beside sync.WaitGroup
+	beside.Go(func() { n.linkWrappers(mode) })
+	var relayErr error
+	if mode == control.Fenced {
+		beside.Go(func() { relayErr = checkSocketsArrive(n.app.Socket) })
+	}
 	n.prepared, err = wrap.PrepareNetwork(mode, n.app.Environ)
-	<-linked
+	beside.Wait()
 	if err == nil && mode == control.Fenced {
-		err = n.checkLosesNothing()
+		err = cmp.Or(relayErr, n.checkLosesNothing())
 	}
 	if err != nil {
 		n.closePrepared()
@@ -130,11 +132,16 @@ func (n *jobNetwork) checkLosesNothing() error {
 	if n.wrapperErr != nil {
 		return confine.RefuseWithoutWrappers(n.wrapperErr)
 	}
+	if confine.WouldLoseCapabilities() {
+		return errors.New("the job would lose its ambient capabilities. Start the run as root, " +
+			"or without them if the job needs none: `setpriv --ambient-caps=-all forgeyard run ...`")
+	}
 	if !n.hasUserNamespace() {
 		return nil
 	}
 	if confine.WouldLoseGroups() {
-		return fmt.Errorf("the job would lose the further groups of its user, because %w", n.prepared.WhyNoKeeper)
+		return fmt.Errorf("the job would lose the further groups of its user, because %w. In a pod or a container that cannot start as root, "+
+			"add --confine, and give the sidecar a provider with the URL connect://*", n.prepared.WhyNoKeeper)
 	}
 	if _, err := exec.LookPath("sudo"); err == nil && !toolwrap.HasNoNewPrivileges() {
 		return fmt.Errorf("the job would lose sudo, because %w. A job that needs no sudo can have --confine", n.prepared.WhyNoKeeper)
@@ -159,6 +166,9 @@ func (n *jobNetwork) reportNamespaces() {
 	}
 	for _, fd := range confine.ListInheritedConnections() {
 		n.app.Say("%s: descriptor %d is a TCP connection from before the run, so it is not fenced. Let the command open it", n.choice.askedMode().Label(), fd)
+	}
+	if confine.WouldLoseCapabilities() {
+		n.app.Say("--confine: the job does not get the ambient capabilities of this run. If it needs them, start the run as root")
 	}
 	switch {
 	case !n.hasUserNamespace():

@@ -28,6 +28,14 @@ func (n *jobNetwork) checkStarted() error {
 	return n.own.CheckStarted()
 }
 
+// describePortInUse returns "" unless the job has failed for that.
+func (n *jobNetwork) describePortInUse() string {
+	if n.own == nil {
+		return ""
+	}
+	return n.own.DescribePortInUse()
+}
+
 // command is what startSupervised starts.
 type command struct {
 	hold        *client.Hold

@@ -28,8 +28,8 @@ type processGroup interface {
 	poll() groupState
 	// isStarting and findUnfinishedWork judge what outlives the command, as package leftover does. addresses are the
 	// fenced ones, and the result says why the command has failed.
-	isStarting(sinceExit time.Duration) bool
-	findUnfinishedWork(addresses []string) string
+	isStarting(rules leftoverRules, sinceExit time.Duration) bool
+	findUnfinishedWork(rules leftoverRules, addresses []string) string
 	close()
 }
 
@@ -74,6 +74,7 @@ type command struct {
 	say        func(format string, args ...any)
 	reportStop func(Stop)
 	addresses  []string // that lead to the sidecar
+	rules      leftoverRules
 
 	permit permitTimes
 	// exitedAt is when the command itself has ended, or zero. It may have left processes behind.
@@ -190,7 +191,7 @@ func (c *command) endLeftovers(now time.Duration) {
 			c.inspectLeftovers()
 			c.kill("left behind by the command, and still running after TERM", now)
 		}
-	case c.end.Code != 0 || !c.group.isStarting(sinceExit):
+	case c.end.Code != 0 || !c.group.isStarting(c.rules, sinceExit):
 		c.inspectLeftovers()
 		c.say("the command left processes behind, and they are ended now")
 		c.leftoversToldAt = now
@@ -204,7 +205,7 @@ func (c *command) inspectLeftovers() {
 	if c.isWorking() || c.end.Code != 0 {
 		return
 	}
-	c.unfinishedWork = c.group.findUnfinishedWork(c.addresses)
+	c.unfinishedWork = c.group.findUnfinishedWork(c.rules, c.addresses)
 	if c.unfinishedWork != "" {
 		c.end.Code = ExitUnfinishedWork
 		c.ownCode = ExitUnfinishedWork

@@ -25,8 +25,8 @@ func (g *fakeGroup) signal(s os.Signal)           { g.signals = append(g.signals
 func (g *fakeGroup) setDeadline(at time.Duration) { g.deadline = at }
 func (g *fakeGroup) poll() groupState             { return g.state }
 
-func (g *fakeGroup) isStarting(time.Duration) bool      { return g.starting }
-func (g *fakeGroup) findUnfinishedWork([]string) string { return g.unfinishedWork }
+func (g *fakeGroup) isStarting(leftoverRules, time.Duration) bool      { return g.starting }
+func (g *fakeGroup) findUnfinishedWork(leftoverRules, []string) string { return g.unfinishedWork }
 
 // pingedAt is when the job has sent the ping of its first permit. That gives TERM 46 s later, and KILL 92 s later.
 const pingedAt = 1000 * time.Second

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/stoprule"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/leftover"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 )
 
@@ -85,6 +86,7 @@ type session struct {
 	env []string
 	// addresses are the base URLs and addresses on this machine that lead to the sidecar.
 	addresses []string
+	jobKind   leftover.JobKind
 	// command is nil until its start. end is nil until it is sent.
 	command *command
 	end     *End
@@ -170,6 +172,7 @@ func (s *session) acceptGrant(g Grant) {
 		s.reportEnd(End{StartError: err.Error()})
 		return
 	}
+	s.jobKind = g.JobKind
 	s.addresses = slices.Collect(maps.Values(local))
 	maps.Copy(local, withheld)
 	maps.Copy(local, g.Variables)
@@ -192,6 +195,7 @@ func (s *session) acceptPermit(p Permit) {
 }
 
 func (s *session) startCommand(times permitTimes) {
+	rules := readLeftoverRules(s.jobKind)
 	g, err := startGroup(s.Command, s.env, times.killAt, s.say)
 	if err != nil {
 		s.reportEnd(End{StartError: err.Error()})
@@ -204,6 +208,7 @@ func (s *session) startCommand(times permitTimes) {
 		say:        s.say,
 		reportStop: reportStop,
 		addresses:  s.addresses,
+		rules:      rules,
 		end:        End{WasStarted: true},
 	}
 }

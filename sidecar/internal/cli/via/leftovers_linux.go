@@ -9,12 +9,20 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
-func (g *group) isStarting(sinceExit time.Duration) bool {
-	return leftover.IsStarting(g.listLeftovers(), sinceExit)
+type leftoverRules = leftover.Rules
+
+func readLeftoverRules(kind leftover.JobKind) leftoverRules {
+	rules := leftover.ReadRules(kind)
+	rules.KeepsDaemons = true // only the group is ended
+	return rules
 }
 
-func (g *group) findUnfinishedWork(addresses []string) string {
-	report := leftover.Inspect(g.listLeftovers(), leftover.Fence{Addresses: addresses})
+func (g *group) isStarting(rules leftoverRules, sinceExit time.Duration) bool {
+	return rules.IsStarting(g.listLeftovers(), sinceExit)
+}
+
+func (g *group) findUnfinishedWork(rules leftoverRules, addresses []string) string {
+	report := rules.Inspect(g.listLeftovers(), leftover.Fence{Addresses: addresses})
 	if !report.HasUnfinishedWork() {
 		return ""
 	}

@@ -2,10 +2,18 @@
 
 package via
 
-import "time"
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/leftover"
+)
 
 // Only Linux shows the sockets of other processes in /proc.
 
-func (g *group) isStarting(time.Duration) bool { return false }
+type leftoverRules struct{}
 
-func (g *group) findUnfinishedWork([]string) string { return "" }
+func readLeftoverRules(leftover.JobKind) leftoverRules { return leftoverRules{} }
+
+func (g *group) isStarting(leftoverRules, time.Duration) bool { return false }
+
+func (g *group) findUnfinishedWork(leftoverRules, []string) string { return "" }

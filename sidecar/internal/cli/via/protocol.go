@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/yamux"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/leftover"
 )
 
 // ServeCommand is the command of forgeyard that ssh starts beside the sidecar.
@@ -55,6 +57,8 @@ type Grant struct {
 	Addresses map[string]string `json:"addresses"`
 	// Secrets are parts of those values that the log of a job should hide.
 	Secrets []string `json:"secrets"`
+	// JobKind chooses the rules for leftovers.
+	JobKind leftover.JobKind `json:"job_kind,omitempty"`
 }
 
 // Permit lets the command run. It replaces the permit before it, also if it is shorter.

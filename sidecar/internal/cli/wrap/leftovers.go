@@ -24,7 +24,7 @@ func (w *Watcher) delayForStartingLeftovers(now boottime.Instant) {
 	if !isDue || w.Group.Code() != 0 {
 		return
 	}
-	if leftover.IsStarting(w.Group.CommandPIDs(), now.Sub(t.exited)) {
+	if w.LeftoverRules.IsStarting(w.Group.CommandPIDs(), now.Sub(t.exited)) {
 		t.leftoversDue = now.Add(startCheckInterval)
 	}
 }
@@ -32,7 +32,7 @@ func (w *Watcher) delayForStartingLeftovers(now boottime.Instant) {
 // inspectLeftovers must come before the signal that ends them. After another exit code than 0, the command has
 // failed anyway.
 func (w *Watcher) inspectLeftovers() leftover.Report {
-	report := leftover.Inspect(w.Group.CommandPIDs(), w.FindFence())
+	report := w.LeftoverRules.Inspect(w.Group.CommandPIDs(), w.FindFence())
 	if w.Group.Code() == 0 && w.unfinishedWork == "" && report.HasUnfinishedWork() {
 		w.unfinishedWork = report.DescribeUnfinishedWork()
 	}

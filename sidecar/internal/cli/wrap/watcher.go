@@ -57,7 +57,8 @@ type Watcher struct {
 	// AbortTime is how much later than the processes of the command this one may get SIGTERM. See FindAbortTime.
 	AbortTime time.Duration
 	// FindFence is called only if the command has left processes behind.
-	FindFence func() leftover.Fence
+	FindFence     func() leftover.Fence
+	LeftoverRules leftover.Rules
 
 	// say is like Say, but never blocks.
 	say      func(format string, args ...any)

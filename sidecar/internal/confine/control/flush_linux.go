@@ -14,7 +14,7 @@ import (
 // FlushAddressRequest and an address ask the relay to respond when the sidecar has what was sent there.
 const FlushAddressRequest = "flush "
 
-// FlushSocketsRequest asks the same for the real paths of all unix:// providers.
+// FlushSocketsRequest asks the same for the real paths of all unix:// providers, and for UDP.
 const FlushSocketsRequest = "flush unix"
 
 // StillFlushing precedes that response once in each FlushReportInterval.

@@ -34,7 +34,13 @@ type bufferedConn struct {
 	read *bufio.Reader
 }
 
-func (a bufferedConn) Read(b []byte) (int, error) { return a.read.Read(b) }
+// Read does not fill the buffer again, because nobody who polls the socket would see that data.
+func (a bufferedConn) Read(b []byte) (int, error) {
+	if a.read.Buffered() > 0 {
+		return a.read.Read(b)
+	}
+	return a.tcpConn.Read(b)
+}
 
 // readConnectRequest also finds the provider that the request is for.
 func (w destination) readConnectRequest(caller tcpConn, deadline time.Time) (bufferedConn, destination, *gate.Refusal) {

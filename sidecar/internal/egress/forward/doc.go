@@ -28,10 +28,15 @@
 //     (TestAReleaseEndsAnOpenConnectionInOrder, TestFC81_AConsoleThatDoesNotEndIsCutSoonAfterTheRelease).
 //   - A stream that is cut in the middle of its data ends with a reset, has not succeeded, and fails its job
 //     (TestHangUp_ResetsAStreamThatHasNotArrived). So does data that is refused (TestRefusal_FailsAJobThatHasSentData).
+//   - Each side learns that the other one has gone (TestReset_OfAJobFollowsItsDataAndLeavesARequestUnknown,
+//     TestReset_WaitsForTheResponseToAJobThatHasGone; e2e/suites/differential).
+//   - A stalled provider gets no connection cut in an outage (TestOutage_SparesTheConnectionOfAStalledProvider).
+//   - Each datagram passes the gate and the witness, and is no effect (TestDatagrams_LeaveOnlyWhileTheHoldIsConfirmed,
+//     TestDatagrams_EachAskTheWitness).
 //   - The two halves of a connection end independently (TestBothHalvesEndByThemselves,
 //     TestADeviceThatEndsItsHalfFirstGetsTheRest).
 //   - A connection that the job closes by itself has succeeded, whatever the last packets were
-//     (TestOutcome_AResetAfterTheGoodbyeIsDone, TestFC64_ACallerThatDiesCancelsNothing), unless the job
+//     (TestOutcome_AResetAfterTheGoodbyeIsDone), unless the job
 //     has visibly given up on a request (TestConversation_HasGivenUp).
 //   - Its outcome is unknown if the provider ends it while the job waits for a response, because a
 //     provider that crashed looks the same (TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown,

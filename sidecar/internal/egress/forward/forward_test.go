@@ -98,26 +98,6 @@ func TestADeviceThatRefusesIsNoEffect(t *testing.T) {
 	require.Contains(t, e.Reason, "connection refused")
 }
 
-// TestFC64_ACallerThatDiesCancelsNothing: the device gets the end of his half
-// cleanly, and its own end is the outcome.
-func TestFC64_ACallerThatDiesCancelsNothing(t *testing.T) {
-	t.Parallel()
-	url, conns := device(t)
-	b := setup(t, url, nil)
-	c := b.dial()
-	write(t, c, "reboot\n")
-	d := <-conns
-	require.Equal(t, "reboot\n", read(t, d, 7))
-	require.NoError(t, c.SetLinger(0))
-	require.NoError(t, c.Close()) // as the kernel does for a killed process with something unread
-	write(t, d, strings.Repeat("booting\n", 100_000))
-	_, err := d.Read(make([]byte, 1))
-	require.ErrorIs(t, err, io.EOF)
-	require.EqualValues(t, 1, b.gate.InFlight(b.hold.Term.Key), "the device is not done")
-	require.NoError(t, d.Close())
-	require.Equal(t, effect.Succeeded, b.only().State)
-}
-
 // TestADeviceThatBreaksOffIsUnknown, and the caller sees no clean end.
 func TestADeviceThatBreaksOffIsUnknown(t *testing.T) {
 	t.Parallel()

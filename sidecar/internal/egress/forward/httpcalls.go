@@ -22,6 +22,7 @@ type httpCalls struct {
 	mayGoOn         bool // a write has an open outcome despite its response, as after 202
 	hasRead         bool // the last request was a read
 	hadOtherRequest bool // some request was no read
+	hadResponse     bool // some request has got a response
 	hasLeftWrite    bool // the caller has closed while a write had no response
 
 	// Each lasts for good. The responses to earlier requests are still followed after an unreadable one.
@@ -141,6 +142,7 @@ func (h responseHandler) beginMessage(head []byte) (bodyFraming, bool) {
 		return bodyFraming{}, true
 	}
 	call.hasResponse = true
+	h.hadResponse = true
 	if state, _ := effect.Outcome(effect.Attempt{Sent: effect.Answered, Status: r.StatusCode}); state == effect.Unknown && !call.isRead {
 		h.mayGoOn = true
 	}

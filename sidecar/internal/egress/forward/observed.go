@@ -17,23 +17,29 @@ import (
 // goodbye, often before they have read all of it.
 const goodbyeTimeout = time.Second
 
+// lastDataTime is how long a caller may take to close after a response. From then on the connection is idle, and the
+// caller learns of a reset at once, because it could use the connection again.
+const lastDataTime = 100 * time.Millisecond
+
 // observer follows both sides of one connection, to tell whether the job has ended it by itself.
 type observer struct {
 	ctx   context.Context // ends with the connection
 	clock clock.Clock
 
 	callerClosed chan struct{}
+	received     chan struct{} // has an element after data of the provider
 
 	mu           sync.Mutex
 	conversation conversation
 	calls        httpCalls
 	hungUp       error // of a control message that the provider did not take any more
 	hungUpAt     boottime.Instant
+	receivedAt   boottime.Instant
 	leftWaiting  bool // the provider or a cut has ended the connection before the caller was done
 }
 
 func newObserver(ctx context.Context, c clock.Clock) *observer {
-	return &observer{ctx: ctx, clock: c, callerClosed: make(chan struct{})}
+	return &observer{ctx: ctx, clock: c, callerClosed: make(chan struct{}), received: make(chan struct{}, 1)}
 }
 
 func (o *observer) hasCallerClosed() bool {
@@ -54,18 +60,54 @@ func (o *observer) noteProviderEnd() {
 
 // holdBackHangUp waits for a caller that may be closing by itself, before that learns of the provider's end.
 func (o *observer) holdBackHangUp() {
-	if o.hasRequest() {
-		return
-	}
-	hasTimedOut := o.awaitGoodbye()
 	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.leftWaiting = o.leftWaiting || hasTimedOut
+	hasRequest := o.conversation.hasRequest
+	maySayGoodbye := o.conversation.isAwaitingResponse() || o.conversation.hasSSHSession
+	untilIdle := lastDataTime - o.clock.Boot().Sub(o.receivedAt)
+	o.mu.Unlock()
+	switch {
+	case hasRequest:
+	case maySayGoodbye:
+		hasTimedOut := o.awaitGoodbye()
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.leftWaiting = o.leftWaiting || hasTimedOut
+	case untilIdle > 0:
+		o.awaitClose(untilIdle)
+	}
 }
 
-// awaitGoodbye blocks until the caller closes or the connection ends, for at most goodbyeTimeout.
-func (o *observer) awaitGoodbye() (hasTimedOut bool) {
-	timer := o.clock.NewTimer(goodbyeTimeout)
+// awaitResponse is for a caller that has closed. It blocks while a cut would leave a request without a response, or
+// until the connection ends.
+func (o *observer) awaitResponse() {
+	for o.ctx.Err() == nil {
+		_, unansweredWrite := o.judgeHTTP()
+		if unansweredWrite == "" && !o.hasGivenUp(providerStillOpen) {
+			return
+		}
+		select {
+		case <-o.received:
+		case <-o.ctx.Done():
+		}
+	}
+}
+
+// awaitsProviderClose is for a caller that has reset the connection, as a close with unread data does. It reports
+// whether the reset must be held back, because the provider's close can still make the outcome known. That is only for
+// protocols in which the provider cannot take a part for the whole.
+func (o *observer) awaitsProviderClose() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	c := &o.conversation
+	isFramed := c.isSSH || c.sent.hasOnlyRecords() || o.calls.hadResponse
+	return isFramed && c.hasGivenUp(providerStillOpen) && !c.hasGivenUp(providerClosed)
+}
+
+func (o *observer) awaitGoodbye() (hasTimedOut bool) { return o.awaitClose(goodbyeTimeout) }
+
+// awaitClose blocks until the caller closes or the connection ends.
+func (o *observer) awaitClose(timeout time.Duration) (hasTimedOut bool) {
+	timer := o.clock.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-o.callerClosed:
@@ -184,6 +226,8 @@ func (c observedCaller) CloseWrite() error {
 type observedProvider struct {
 	egress.Duplex
 	*observer
+	// beforeReset blocks while the caller is not ready for the reset of the provider.
+	beforeReset func()
 }
 
 func (p observedProvider) Read(b []byte) (int, error) {
@@ -194,6 +238,11 @@ func (p observedProvider) Read(b []byte) (int, error) {
 	if n > 0 {
 		p.conversation.noteReceived(b[:n], p.hasCallerClosed(), now)
 		p.calls.noteReceived(b[:n])
+		p.receivedAt = now
+		select {
+		case p.received <- struct{}{}:
+		default:
+		}
 	}
 	p.mu.Unlock()
 	if errors.Is(err, io.EOF) { // the kernel reports a reset only once
@@ -203,6 +252,9 @@ func (p observedProvider) Read(b []byte) (int, error) {
 	isEndOfSSH := errors.Is(err, io.EOF) && p.hasSSHSession()
 	if egress.IsHungUp(err) || isEndOfSSH {
 		p.holdBackHangUp()
+	}
+	if egress.IsHungUp(err) {
+		p.beforeReset()
 	}
 	return n, err
 }

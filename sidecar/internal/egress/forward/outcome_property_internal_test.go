@@ -121,7 +121,7 @@ func newPlayedConnection(t *testing.T, split func(string) []string) *playedConne
 	p := &playedConnection{clock: clocktest.New(time.Unix(0, 0)), socket: &playedProvider{}, split: split}
 	p.clock.Advance(time.Second)
 	p.connection = &connection{observer: newObserver(t.Context(), p.clock), guard: &egress.GuardedConn{}}
-	p.observed = observedProvider{p.socket, p.observer}
+	p.observed = observedProvider{p.socket, p.observer, func() {}}
 	return p
 }
 

@@ -2,10 +2,10 @@ package forward
 
 import (
 	"context"
-	"io"
 	"syscall"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/socketcopy"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 )
 
@@ -33,7 +33,7 @@ func (f *Forwarder) forwardReadOnly(from caller, w destination) {
 	defer c.Close()
 	enableResetOnClose(c)
 	enableResetOnClose(up) // the provider must not take a part for the whole
-	upload := f.trackUpload(c, w)
+	upload, caller := f.trackUpload(c, w)
 	defer upload.End(undelivered.Cut)
 	upload.Meter.SetReceiver(up)
 	stopCutting := context.AfterFunc(ctx, func() {
@@ -47,27 +47,11 @@ func (f *Forwarder) forwardReadOnly(from caller, w destination) {
 	defer stopCutting()
 	tracked, untrack := f.trackActivity(up, w, nil)
 	defer untrack()
-	copyBothWays(cleanCloseConn{meteredConn{c, upload.Meter}}, tracked, func() {
-		upload.Meter.NoteReceiverGone() // the sidecar has not caused this end
-		cancel()
-	})
+	if !socketcopy.Copy(ctx, f.cfg.Clock, caller, socketcopy.NewEnd(tracked, 0), meteredConn{caller, upload.Meter}) {
+		return
+	}
+	disableResetOnClose(c)
 	if ctx.Err() == nil && egress.WaitDelivered(ctx, f.cfg.Clock, up, nil) == nil {
 		disableResetOnClose(up)
 	}
-}
-
-// copyBothWays returns when both halves have ended. It calls cut if either side breaks the connection.
-func copyBothWays(caller, provider socketConn, cut func()) {
-	received := make(chan struct{})
-	go func() {
-		defer close(received)
-		if _, err := io.Copy(caller, provider); err != nil {
-			cut()
-			return
-		}
-		_ = caller.CloseWrite() // it may have disconnected
-	}()
-	_, _ = io.Copy(provider, struct{ io.Reader }{caller}) // the other direction notices a failure
-	_ = provider.CloseWrite()
-	<-received
 }

@@ -146,6 +146,12 @@ func (m match) listPeers(matches []match) (peers []Provider) {
 	return peers
 }
 
+// hasDomainOfOthers reports whether some hosts are kept from these holds, and the sidecar cannot list their addresses.
+func (t *providerTable) hasDomainOfOthers(holds []ownership.Term) bool {
+	isOfOthers := func(p Provider) bool { return p.isPattern() && !p.isAnyHost() && findHold(holds, p) == nil }
+	return len(t.reserved) > 0 || slices.ContainsFunc(t.all, isOfOthers)
+}
+
 // hasHTTPProvider reports whether an HTTP provider has this host:port.
 func (t *providerTable) hasHTTPProvider(address string) bool {
 	host, port, err := parseConnectTarget(address)

@@ -54,6 +54,9 @@ func (s *recordScanner) beginRecord() {
 	s.header = s.header[:0]
 }
 
+// hasOnlyRecords reports whether TLS has carried data, and nothing else has come since.
+func (s *recordScanner) hasOnlyRecords() bool { return s.dataBytes > 0 }
+
 // endTurn is for a message of the other side. After that, a protocol can begin TLS, as Postgres and SMTP do.
 func (s *recordScanner) endTurn() { s.isPlain = false }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/socketcopy"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/undelivered"
 )
 
@@ -17,11 +18,12 @@ func (f *Forwarder) trackArrival(c socketConn, w destination) *egress.Transfer {
 	return f.cfg.Deliveries.Track(w.hold.Key, egress.Accepted, "", delivery.SourceFunc(measure))
 }
 
-// trackUpload takes over from the arrival of a connection.
-func (f *Forwarder) trackUpload(caller socketConn, w destination) *egress.Upload {
+// trackUpload takes over from the arrival of a connection. The upload reads the returned end.
+func (f *Forwarder) trackUpload(caller socketConn, w destination) (*egress.Upload, *socketcopy.End) {
 	defer w.endArrival()
-	sender := delivery.Sender{Reader: caller, Socket: caller, Buffered: countBuffered(caller)}
-	return f.cfg.Deliveries.TrackUpload(f.newCall(w), w.provider.Name, sender, caller.LocalAddr(), caller.RemoteAddr())
+	end := socketcopy.NewEnd(caller, countBuffered(caller))
+	sender := delivery.Sender{Reader: end, Socket: caller, Buffered: countBuffered(caller)}
+	return f.cfg.Deliveries.TrackUpload(f.newCall(w), w.provider.Name, sender, caller.LocalAddr(), caller.RemoteAddr()), end
 }
 
 // endArrival says that a release finds the connection in a later stage, or that it is refused.

@@ -51,7 +51,7 @@ type socketKey struct {
 // jobSocket listens in the namespace of a job.
 type jobSocket struct {
 	tcp      *delivery.Listener
-	diag     egress.DiagSocket
+	diag     jobnet.DiagSocket
 	uid      uint32 // of the job
 	innerUID uint32 // the same user as diag names it, which differs in a user namespace
 	offers   int    // that have not been withdrawn; guarded by the listener
@@ -106,7 +106,7 @@ func openJobSocket(o Offer) (*jobSocket, error) {
 		tcp.Close()
 		return nil, err
 	}
-	s := &jobSocket{tcp: delivery.NewListener(tcp), diag: egress.DiagSocket(diag), uid: o.UID}
+	s := &jobSocket{tcp: delivery.NewListener(tcp), diag: jobnet.DiagSocket(diag), uid: o.UID}
 	owner, ok := s.diag.FindOwner(tcp.Addr().(*net.TCPAddr), &net.TCPAddr{})
 	if !ok {
 		tcp.Close()

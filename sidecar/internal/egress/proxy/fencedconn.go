@@ -99,6 +99,10 @@ func (f *fencedConn) writeChecked(b []byte) (int, error) {
 	if f.stage == stageFirstWrite {
 		f.stage = stageBody
 	}
+	if refused, isRefused := errors.AsType[*gate.Refusal](err); isRefused { // after a wait for the provider
+		f.refusal = refused
+		f.raw.Close()
+	}
 	mayHaveResponded := f.written > 0 && f.stage != stageTunnel
 	if mayHaveResponded && egress.IsHungUp(err) {
 		f.hungUp = true
@@ -138,10 +142,14 @@ func (f *fencedConn) checkWriteLocked() error {
 	return refused
 }
 
-func (f *fencedConn) Close() error {
+func (f *fencedConn) endGuardedWrites() {
 	if guard := f.guard.Load(); guard != nil {
 		guard.EndWrites()
 	}
+}
+
+func (f *fencedConn) Close() error {
+	f.endGuardedWrites()
 	if f.keepsSocket.Load() {
 		f.stopWrites()
 		return nil
@@ -194,6 +202,7 @@ func (f *fencedConn) beginCall(p *egress.Permit) {
 
 // unbindPermit makes further writes fail. It reports whether another call may use the connection.
 func (f *fencedConn) unbindPermit() (usable bool) {
+	f.endGuardedWrites()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.permit = nil
@@ -206,6 +215,7 @@ func (f *fencedConn) unbindPermit() (usable bool) {
 // was sent.
 func (f *fencedConn) abortAndCountWrites() (written int64, refused *gate.Refusal) {
 	f.reset()
+	f.endGuardedWrites()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.permit = nil
@@ -245,7 +255,10 @@ const dialTimeout = 10 * time.Second
 
 // dial also completes the TLS handshake, so that its bytes do not count as bytes of the call.
 func (d dialer) dial(ctx context.Context, addr string) (conn net.Conn, raw http1.Socket, err error) {
-	connect := d.connect
+	connect := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := d.connect(ctx, network, addr)
+		return egress.Pace(c), err
+	}
 	if d.tls != nil {
 		connect = d.tls.wrapDial(connect, alpnHTTP1)
 	}

@@ -1,5 +1,5 @@
 // Package leftover judges the processes that outlive a command, before they are ended. It goes by their sessions
-// and sockets, and knows no program by name.
+// and sockets.
 //
 // A process in the session of the caller has unfinished work in two cases:
 //
@@ -8,6 +8,10 @@
 //
 // So a daemon such as ssh-agent has none, because it has made a session of its own. Nor has a tunnel, which
 // listens on loopback or on a unix socket.
+//
+// A Deployment has more services (services.go): a daemon on a fixed TCP port, and any process that has replaced a
+// server of the machine. No socket tells a first start on loopback from a tunnel or a build daemon, so the usual tools
+// are spared by name. A Test has no unfinished work.
 //
 // # Guarantees
 //

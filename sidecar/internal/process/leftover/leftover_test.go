@@ -118,10 +118,10 @@ func TestInspect_FindsAClientUntilItsServerCloses(t *testing.T) {
 			pid := startSleep(t, c.client, nil)
 			require.NoError(t, c.client.Close())
 
-			require.Equal(t, Report{Clients: fmt.Sprintf("sleep (%d)", pid)}, Inspect([]int{pid}, c.fence))
-			require.Zero(t, Inspect([]int{pid}, Fence{Addresses: []string{"127.0.0.1:1", "/other"}}))
+			require.Equal(t, Report{Clients: fmt.Sprintf("sleep (%d)", pid)}, Rules{}.Inspect([]int{pid}, c.fence))
+			require.Zero(t, Rules{}.Inspect([]int{pid}, Fence{Addresses: []string{"127.0.0.1:1", "/other"}}))
 			require.NoError(t, c.server.Close())
-			require.Eventually(t, func() bool { return Inspect([]int{pid}, c.fence) == Report{} }, time.Minute, time.Millisecond)
+			require.Eventually(t, func() bool { return Rules{}.Inspect([]int{pid}, c.fence) == Report{} }, time.Minute, time.Millisecond)
 		})
 	}
 }
@@ -129,7 +129,7 @@ func TestInspect_FindsAClientUntilItsServerCloses(t *testing.T) {
 func TestInspect_IgnoresASocketThatTheCallerHasPassedOn(t *testing.T) {
 	t.Parallel()
 	c := connect(t, "tcp", "127.0.0.1:0")
-	require.Zero(t, Inspect([]int{startSleep(t, c.client, nil)}, c.fence))
+	require.Zero(t, Rules{}.Inspect([]int{startSleep(t, c.client, nil)}, c.fence))
 }
 
 func TestInspect_IgnoresASessionOfItsOwn(t *testing.T) {
@@ -137,7 +137,7 @@ func TestInspect_IgnoresASessionOfItsOwn(t *testing.T) {
 	c := connect(t, "tcp", "127.0.0.1:0")
 	pid := startSleep(t, c.client, &syscall.SysProcAttr{Setsid: true})
 	require.NoError(t, c.client.Close())
-	require.Zero(t, Inspect([]int{pid}, c.fence))
+	require.Zero(t, Rules{}.Inspect([]int{pid}, c.fence))
 }
 
 func TestInspect_FindsAServiceOnlyInTheSessionOfTheCaller(t *testing.T) {
@@ -151,7 +151,7 @@ func TestInspect_FindsAServiceOnlyInTheSessionOfTheCaller(t *testing.T) {
 	require.NoError(t, file.Close())
 	require.NoError(t, l.Close())
 
-	report := Inspect([]int{service, daemon}, Fence{})
+	report := Rules{}.Inspect([]int{service, daemon}, Fence{})
 	require.Equal(t, fmt.Sprintf("sleep (%d)", service), report.Services)
 	require.Equal(t, fmt.Sprintf("sleep (%d), sleep (%d)", service, daemon), report.Listeners)
 }
@@ -162,15 +162,15 @@ func TestInspect_FindsAClientOfAnotherUserAsRoot(t *testing.T) {
 	c := connect(t, "tcp", "127.0.0.1:0")
 	pid := startSleep(t, c.client, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}})
 	require.NoError(t, c.client.Close())
-	require.NotEmpty(t, Inspect([]int{pid}, c.fence).Clients)
+	require.NotEmpty(t, Rules{}.Inspect([]int{pid}, c.fence).Clients)
 }
 
 func TestIsStarting_OnlyWhileAProcessIsBusyAndNotForEver(t *testing.T) {
 	t.Parallel()
 	busy := []int{os.Getpid()} // the thread that looks is running
-	require.True(t, IsStarting(busy, maxStartTime-1))
-	require.False(t, IsStarting(busy, maxStartTime))
+	require.True(t, Rules{}.IsStarting(busy, maxStartTime-1))
+	require.False(t, Rules{}.IsStarting(busy, maxStartTime))
 
 	idle := []int{startSleep(t, os.Stdin, nil)}
-	require.Eventually(t, func() bool { return !IsStarting(idle, 0) }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return !Rules{}.IsStarting(idle, 0) }, time.Minute, time.Millisecond)
 }

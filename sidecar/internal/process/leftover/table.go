@@ -32,11 +32,12 @@ const (
 	connected
 )
 
-// socket is one row of a table. A unix socket has no addresses.
+// socket is one row of a table. A unix socket has a path in place of addresses.
 type socket struct {
 	state  socketState
 	local  netip.AddrPort
 	remote netip.AddrPort
+	path   string
 }
 
 type table struct {
@@ -80,13 +81,17 @@ func (t *table) addUnixRows(rows [][]string) {
 	const flagsColumn, stateColumn, inodeColumn = 3, 5, 6
 	const acceptsFlag, connectedState = "00010000", "03"
 	for _, columns := range rows {
-		switch {
-		case len(columns) <= inodeColumn:
-		case columns[flagsColumn] == acceptsFlag:
-			t.add(columns[inodeColumn], socket{state: listening})
-		case columns[stateColumn] == connectedState:
-			t.add(columns[inodeColumn], socket{state: connected})
+		if len(columns) <= inodeColumn {
+			continue
 		}
+		s := socket{path: strings.Join(columns[inodeColumn+1:], " ")}
+		switch {
+		case columns[flagsColumn] == acceptsFlag:
+			s.state = listening
+		case columns[stateColumn] == connectedState:
+			s.state = connected
+		}
+		t.add(columns[inodeColumn], s)
 	}
 }
 
@@ -134,10 +139,11 @@ func readEphemeralPorts() (r portRange) {
 	return r
 }
 
+func (r portRange) contains(port uint16) bool { return r.first <= port && port <= r.last }
+
 // parseUDPState goes by the port, because a client of UDP can be unconnected too.
 func (r portRange) parseUDPState(text string, localPort uint16) socketState {
-	isEphemeral := r.first <= localPort && localPort <= r.last
-	if text == stateClose && !isEphemeral {
+	if text == stateClose && !r.contains(localPort) {
 		return listening
 	}
 	return unused

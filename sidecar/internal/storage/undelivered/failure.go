@@ -15,6 +15,8 @@ const (
 	Cut           Cause = "cut"
 	NotPassedOn   Cause = "not-passed-on"
 	SidecarEnded  Cause = "sidecar-ended"
+
+	TooManyDatagrams Cause = "too-many-datagrams"
 )
 
 // Failure says that bytes of a job have not reached a provider.
@@ -47,6 +49,8 @@ func (c Cause) explain() string {
 		return "the sidecar has cut a connection, because the lease was not confirmed in time or a timeout had passed. " + checkAndRepeat
 	case NotPassedOn:
 		return "the run that confines the job could not pass it on to the sidecar. " + checkAndRepeat
+	case TooManyDatagrams:
+		return "too many UDP packets waited for the sidecar, so the run has dropped some. Send them more slowly, or over TCP"
 	case SidecarEnded:
 		return "the sidecar has stopped while it was on its way. " + checkAndRepeat
 	}

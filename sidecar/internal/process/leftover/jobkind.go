@@ -1,0 +1,11 @@
+package leftover
+
+// JobKind says what the leftovers of a job can break. The zero value is for any job but the two below.
+type JobKind string
+
+const (
+	// Deployment has a scope that deploys, and does not share it.
+	Deployment JobKind = "deployment"
+	// Test has only shared leases and devices. It deploys nothing, and a reset undoes its work.
+	Test JobKind = "test"
+)
