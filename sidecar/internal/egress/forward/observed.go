@@ -93,11 +93,14 @@ func (o *observer) awaitResponse() {
 }
 
 // awaitsProviderClose is for a caller that has reset the connection, as a close with unread data does. It reports
-// whether the reset must be held back, because the provider's close can still make the outcome known. That is only for
+// whether the reset must be held back, because the provider's response or close can still make the outcome known. That is only for
 // protocols in which the provider cannot take a part for the whole.
 func (o *observer) awaitsProviderClose() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.calls.findUnansweredWrite() != "" {
+		return true
+	}
 	c := &o.conversation
 	isFramed := c.isSSH || c.sent.hasOnlyRecords() || o.calls.hadResponse
 	return isFramed && c.hasGivenUp(providerStillOpen) && !c.hasGivenUp(providerClosed)

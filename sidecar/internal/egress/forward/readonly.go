@@ -25,14 +25,15 @@ func (f *Forwarder) forwardReadOnly(from caller, w destination) {
 		return
 	}
 	defer up.Close()
+	enableResetOnClose(up) // the provider must not take a part for the whole
 	c, err := from.accept(ctx, w, up)
 	if err != nil {
+		closeCleanlyIfRedialled(up, err)
 		from.reject(w, w.dialRefusal(err), err)
 		return
 	}
 	defer c.Close()
 	enableResetOnClose(c)
-	enableResetOnClose(up) // the provider must not take a part for the whole
 	upload, caller := f.trackUpload(c, w)
 	defer upload.End(undelivered.Cut)
 	upload.Meter.SetReceiver(up)

@@ -106,6 +106,22 @@ func TestOutage_SparesTheConnectionOfAStalledProvider(t *testing.T) {
 	require.EqualValues(t, sent, had+rest)
 }
 
+func TestReset_LetsAProviderRespondToAnHTTPWrite(t *testing.T) {
+	t.Parallel()
+	url, accepted := device(t)
+	b := setup(t, url, nil)
+	job := b.dial()
+	provider := <-accepted
+	write(t, job, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
+	read(t, provider, 1)
+	egress.ResetConn(job)
+
+	_, err := io.ReadAll(provider)
+	require.NoError(t, err)
+	write(t, provider, "HTTP/1.1 204 No Content\r\n\r\n")
+	require.Equal(t, effect.Succeeded, b.only().State)
+}
+
 func TestReset_LetsAProviderCloseAfterItsEarlyResponse(t *testing.T) {
 	t.Parallel()
 	url, accepted := device(t)
