@@ -50,10 +50,21 @@ groups:
           summary: "A revocation or a freeze may be lost, or would be after a restore."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#decisions-may-be-lost
       - alert: ForgeyardScopeBlocked
-        # Without a series for a scope, as on an older replica, there is one alert without that label.
         expr: |-
-          (max by (job, scope) (concurrency_blocked_scope) and on (job) (forgeyard_doctor_severity{check="unreconciled"} == 1))
-          or on (job) max by (job) (forgeyard_doctor_severity{check="unreconciled"} == 1)
+          max by (job, scope) (
+            concurrency_blocked_scope{scope!~"[^/]+/device:.+"}
+            and on (job, instance) forgeyard_doctor_severity{check="unreconciled"} == 1
+          )
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.scope }} is blocked until an operator has checked it."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-scope-is-blocked
+      - alert: ForgeyardScopeBlocked
+        # A device, or a finding without a blocked scope, such as a lease that the sweeper has not ended.
+        expr: |-
+          (max by (job, scope) (concurrency_blocked_scope{scope=~"[^/]+/device:.+"}) and on (job) forgeyard_doctor_severity{check="unreconciled"} == 1)
+          or (max by (job) (forgeyard_doctor_severity{check="unreconciled"} == 1) unless on (job) concurrency_blocked_scope)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -372,14 +383,15 @@ groups:
           summary: "After a restore, this site would wait for every other site."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#the-domains-have-no-outside-memory
 
-  # These must fire while the grace of a node lasts, so they do not wait. The authority names no node
-  # while its store commits nothing, nor one that has had no time to renew since an outage.
+  # These must fire while the grace of a node lasts, so they do not wait. They do not page, because most
+  # scopes of a lost node need no operator. The authority names no node while its store commits nothing,
+  # nor one that has had no time to renew since an outage.
   - name: forgeyard-uncertain-nodes
     interval: 15s
     rules:
       - alert: ForgeyardNodeUncertain
         expr: min by (job, node, tenants) (forgeyard_unwell_node_lease_end_timestamp_seconds)
-        labels: {severity: critical}
+        labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} does not renew its leases. The first one ends at {{ $value | humanizeTimestamp }}."
           description: >-
@@ -395,7 +407,7 @@ groups:
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-is-uncertain
       - alert: ForgeyardManyNodesUncertain
         expr: max by (job) (forgeyard_unwell_omitted{what="nodes-at-risk"}) > 0
-        labels: {severity: critical}
+        labels: {severity: warning}
         annotations:
           summary: "{{ $value }} more nodes do not renew their leases than the metrics can name."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-is-uncertain

@@ -89,7 +89,7 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="ForgeyardScopeBlocked"}', value: 1}]
 
-  - name: ForgeyardScopeBlocked fires once for each scope, after its own ten minutes
+  - name: ForgeyardScopeBlocked fires once for each scope, after its own two minutes
     interval: 1m
     input_series:
       - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x30}
@@ -100,9 +100,9 @@ tests:
       - {series: 'concurrency_blocked_scope{job="forgeyard-authority",instance="authority-1",scope="acme/environment:prod",state="blocked"}', values: _x10 1x20}
     alert_rule_test:
       - alertname: ForgeyardScopeBlocked
-        eval_time: 15m
+        eval_time: 11m
         exp_alerts:
-          - exp_labels: {job: forgeyard-authority, scope: "acme/environment:billing", severity: warning}
+          - exp_labels: {job: forgeyard-authority, scope: "acme/environment:billing", severity: critical}
             exp_annotations:
               summary: "acme/environment:billing is blocked until an operator has checked it."
               runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-scope-is-blocked
@@ -715,7 +715,7 @@ tests:
       - alertname: ForgeyardNodeUncertain
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {job: forgeyard-authority, node: edge-7, tenants: acme, severity: critical}
+          - exp_labels: {job: forgeyard-authority, node: edge-7, tenants: acme, severity: warning}
             exp_annotations:
               summary: Node edge-7 does not renew its leases. The first one ends at 1970-01-01 00:02:47 +0000 UTC.
               description: >-

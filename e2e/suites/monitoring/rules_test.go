@@ -67,7 +67,7 @@ func TestTheAlertsPassTheirUnitTests(t *testing.T) {
 		assert.True(t, fired[a.Alert], "no test lets %s fire", a.Alert)
 	}
 	runPromtool(t, "check", "config", rulesDir+"/prometheus.yaml")
-	runPromtool(t, "test", "rules", rulesDir+"/alerts_test.yaml", rulesDir+"/outages_test.yaml")
+	runPromtool(t, "test", "rules", rulesDir+"/alerts_test.yaml", rulesDir+"/outages_test.yaml", rulesDir+"/incidents_test.yaml")
 }
 
 // listAlertsThatTestsFire returns the alerts that a rule test expects in the state firing.

@@ -103,7 +103,7 @@ type blockedScopeGauge struct {
 func newBlockedScopeGauge(reg prometheus.Registerer) *blockedScopeGauge {
 	return &blockedScopeGauge{vec: promauto.With(reg).NewGaugeVec(prometheus.GaugeOpts{
 		Name: "concurrency_blocked_scope",
-		Help: "1 for each scope that is `blocked` or `quarantined`: at most 100, those with the longest queues. " +
+		Help: "1 for each scope that is `blocked` or `quarantined`: at most 100, those with the longest queues, and devices last. " +
 			"It omits scopes that are blocked only by a takeover or that reopen by themselves, and devices that wait for their reset hook.",
 	}, []string{"scope", "state"})}
 }
@@ -120,7 +120,7 @@ func (g *blockedScopeGauge) updateFromFacts(f *facts) {
 			closed = append(closed, c.Record)
 		}
 	}
-	slices.SortFunc(closed, func(a, b lease.Record) int { return cmp.Or(cmp.Compare(b.Queued, a.Queued), a.Scope.Compare(b.Scope)) })
+	slices.SortFunc(closed, compareBlockUrgency)
 	next := map[[2]string]bool{}
 	for _, r := range closed[:min(len(closed), maxBlockedScopeSeries)] {
 		next[[2]string{r.Scope.String(), strings.TrimSuffix(string(r.State), "-for-reconciliation")}] = true
@@ -134,4 +134,16 @@ func (g *blockedScopeGauge) updateFromFacts(f *facts) {
 		g.vec.WithLabelValues(labels[:]...).Set(1)
 	}
 	g.series = next
+}
+
+// compareBlockUrgency puts devices last, so that a broken lab never displaces a scope whose alert pages.
+func compareBlockUrgency(a, b lease.Record) int {
+	isDeviceA, isDeviceB := a.Scope.Kind() == scope.Device, b.Scope.Kind() == scope.Device
+	switch {
+	case isDeviceA == isDeviceB:
+		return cmp.Or(cmp.Compare(b.Queued, a.Queued), a.Scope.Compare(b.Scope))
+	case isDeviceA:
+		return 1
+	}
+	return -1
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -36,5 +37,23 @@ func TestChecks_LeaveATimedBlockAloneUntilItIsOverdue(t *testing.T) {
 			gauge.updateFromFacts(f)
 			require.Len(t, gauge.series, want, waited)
 		}
+	})
+}
+
+func TestBlockedScopeGauge_NamesATimedBlockOnceItNeedsACheck(t *testing.T) {
+	t.Parallel()
+	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
+		b := newBench(t, db)
+		b.Policies.Replace(policy.Config{Version: 2, Rules: []policy.Rule{{Match: prod, ReopenAfter: new(time.Hour)}}})
+		b.node.CutConnection(b.held)
+		b.runChecks()
+		require.Empty(t, b.doctor.blocked.series)
+
+		claim := operator.OperatorClaim{CommandID: b.Core.Config().NewID(), Scope: prod, Reason: "the rollout still runs"}
+		_, _, err := b.Operator.Reconcile(t.Context(), replicatest.Admin(), claim)
+		require.NoError(t, err)
+		b.runChecks()
+		require.EqualValues(t, 1, b.Sum("concurrency_blocked_scope", "scope", prod))
+		require.EqualValues(t, Warning, b.Sum("forgeyard_doctor_severity", "check", "unreconciled"))
 	})
 }

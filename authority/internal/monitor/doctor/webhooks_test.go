@@ -55,6 +55,11 @@ func TestBlockedScopesHaveABoundedNumberOfSeries(t *testing.T) {
 		require.NoError(t, err)
 		f.Scopes = append(f.Scopes, lease.Record{Scope: sc, State: lease.Blocked})
 	}
+	for i := range maxBlockedScopeSeries { // they displace no other scope, although their queues are longer
+		sc, err := scope.Parse(fmt.Sprint("acme/device:board-", i))
+		require.NoError(t, err)
+		f.Scopes = append(f.Scopes, lease.Record{Scope: sc, State: lease.Blocked, Queued: 2})
+	}
 	f.Scopes[299].Queued = 1
 	got := update(f)
 	require.Len(t, got, maxBlockedScopeSeries)
