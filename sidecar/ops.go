@@ -122,6 +122,17 @@ func (s *Sidecar) newRenewalMonitor() *renewals.Monitor {
 	}, s.clock.Boot())
 }
 
+// registerStartTime exports the name of the node, which the alerts about a sidecar look up.
+func (s *Sidecar) registerStartTime() {
+	started := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name:        "forgeyard_sidecar_start_timestamp_seconds",
+		Help:        "When this sidecar started. `node` is the name that commands such as `forgeyard leases --node` take.",
+		ConstLabels: prometheus.Labels{"node": s.cfg.Node},
+	})
+	started.Set(float64(s.clock.Now().Unix()))
+	s.reg.MustRegister(started)
+}
+
 // newWrongSiteCounter returns the function that counts a connection to another site than authority.site.
 func (s *Sidecar) newWrongSiteCounter() func(found string) {
 	own := s.cfg.Authority.Site

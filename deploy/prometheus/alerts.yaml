@@ -227,6 +227,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of the store, of a replica or of a node is wrong."
+          description: >-
+            {{ range printf "max by (node) (forgeyard_node_findings{job=%q,check='clocks'})" $labels.job | query | sortByLabel "node" -}}
+            Check node {{ .Labels.node }}. {{ end }}
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#a-clock-is-wrong
       - alert: ForgeyardStoreNotDurable
         expr: max by (job) (forgeyard_doctor_severity{check="durability"} == 3)
@@ -269,6 +272,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Replicas, sidecars or the schema have incompatible versions."
+          description: >-
+            {{ range printf "max by (node) (forgeyard_node_findings{job=%q,check='versions'})" $labels.job | query | sortByLabel "node" -}}
+            Check node {{ .Labels.node }}. {{ end }}
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#versions-do-not-fit
       - alert: ForgeyardCertificateExpires
         expr: max by (job) (forgeyard_doctor_severity{check="certificates"} == 1)
@@ -276,6 +282,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A certificate expires soon."
+          description: >-
+            {{ range printf "max by (node) (forgeyard_node_findings{job=%q,check='certificates'})" $labels.job | query | sortByLabel "node" -}}
+            Check node {{ .Labels.node }}. {{ end }}
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#a-certificate-expires
       - alert: ForgeyardCertificateExpiresNow
         expr: max by (job) (forgeyard_doctor_severity{check="certificates"} == 3)
@@ -415,11 +424,14 @@ groups:
   - name: forgeyard-nodes
     rules:
       - alert: ForgeyardNodesRenewLate
-        expr: max by (job) (forgeyard_doctor_severity{check="renewals"} == 1)
+        # Peer 0.9: its replicas have no series for a node, so they give one alert without that label.
+        expr: |-
+          (max by (job, node, tenants) (forgeyard_node_findings{check="renewals"}) and on (job) forgeyard_doctor_severity{check="renewals"} == 1)
+          or on (job) max by (job) (forgeyard_doctor_severity{check="renewals"} == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A node keeps renewing slowly, was uncertain or has crashed several times, or cannot run jobs."
+          summary: '{{ or $labels.node "A node" }} keeps renewing slowly, was uncertain or has crashed several times, or cannot run jobs.'
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-renews-late
       - alert: ForgeyardNodeCannotRunJobs
         expr: max by (job, node, tenants, condition) (forgeyard_unwell_node_leases{condition=~"disk-full|disk-failing|wrong-clock|cannot-run-jobs"})
@@ -436,36 +448,56 @@ groups:
           unless on () max_over_time(forgeyard_doctor_severity{check="store"}[32m]) == 3
           unless on () max_over_time(forgeyard_shared_outage_end_timestamp_seconds[32m]) > time() - 32 * 60
           or sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!~"failover|clock-event|authority-unreachable"}[30m])) > 2
-        labels: {severity: warning}
+        # The query finds the latest name of the node, also if its sidecar is down. It runs only for active alerts.
+        labels: &sidecar-labels
+          severity: warning
+          node: >-
+            {{ range printf "topk(1, last_over_time(forgeyard_sidecar_start_timestamp_seconds{job=%q,instance=%q}[7d]))" $labels.job $labels.instance | query -}}
+            {{ .Labels.node }}{{ else }}{{ $labels.node }}{{ end }}
         annotations:
-          summary: "{{ $labels.instance }} repeatedly fails to renew its leases in time."
+          summary: >-
+            The sidecar {{ range printf "topk(1, last_over_time(forgeyard_sidecar_start_timestamp_seconds{job=%q,instance=%q}[7d]))" $labels.job $labels.instance | query -}}
+            of node {{ .Labels.node }} {{ end -}}
+            at {{ $labels.instance }} repeatedly fails to renew its leases in time.
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-flaps
       - alert: ForgeyardSidecarCannotRenew
         expr: |-
           (forgeyard_sidecar_confirmed_seconds_ago > 60 or forgeyard_sidecar_confirmed_seconds_ago == -1)
           unless on () min by (job) (forgeyard_doctor_severity{check="store"}) == 3
         for: 5m
-        labels: {severity: warning}
+        labels: *sidecar-labels
         annotations:
-          summary: "{{ $labels.instance }} has no session, so its jobs cannot start."
+          summary: >-
+            The sidecar {{ range printf "topk(1, last_over_time(forgeyard_sidecar_start_timestamp_seconds{job=%q,instance=%q}[7d]))" $labels.job $labels.instance | query -}}
+            of node {{ .Labels.node }} {{ end -}}
+            at {{ $labels.instance }} has no session, so its jobs cannot start.
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-renews-late
       - alert: ForgeyardSidecarDown
         expr: up{job=~"forgeyard-sidecar.*"} == 0
         for: 15m
-        labels: {severity: warning}
+        labels: *sidecar-labels
         annotations:
-          summary: "The sidecar {{ $labels.instance }} does not respond."
+          summary: >-
+            The sidecar {{ range printf "topk(1, last_over_time(forgeyard_sidecar_start_timestamp_seconds{job=%q,instance=%q}[7d]))" $labels.job $labels.instance | query -}}
+            of node {{ .Labels.node }} {{ end -}}
+            at {{ $labels.instance }} does not respond.
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-node-died
       - alert: ForgeyardSidecarDiskErrors
         expr: increase(forgeyard_sidecar_cache_write_errors_total[10m]) > 0
-        labels: {severity: warning}
+        labels: *sidecar-labels
         annotations:
-          summary: "{{ $labels.instance }} cannot write to its disk."
+          summary: >-
+            The sidecar {{ range printf "topk(1, last_over_time(forgeyard_sidecar_start_timestamp_seconds{job=%q,instance=%q}[7d]))" $labels.job $labels.instance | query -}}
+            of node {{ .Labels.node }} {{ end -}}
+            at {{ $labels.instance }} cannot write to its disk.
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-sidecar-cannot-write
       - alert: ForgeyardKillTimerBroken
         expr: forgeyard_sidecar_kill_timer_works == 0
         for: 15m
-        labels: {severity: warning}
+        labels: *sidecar-labels
         annotations:
-          summary: "On {{ $labels.instance }}, a frozen sidecar can send requests after its lease."
+          summary: >-
+            The sidecar {{ range printf "topk(1, last_over_time(forgeyard_sidecar_start_timestamp_seconds{job=%q,instance=%q}[7d]))" $labels.job $labels.instance | query -}}
+            of node {{ .Labels.node }} {{ end -}}
+            at {{ $labels.instance }} can send requests after its lease if it is frozen.
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#the-kill-timer-does-not-work

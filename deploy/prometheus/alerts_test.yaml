@@ -735,3 +735,85 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 1m
         exp_samples: [{labels: '{alertname="ForgeyardManyNodesUncertain"}', value: 1}]
+
+  - name: each alert about a sidecar names its node
+    interval: 1m
+    input_series:
+      - {series: 'forgeyard_sidecar_start_timestamp_seconds{job="forgeyard-sidecar",instance="host-a",node="ci-2"}', values: 1x16}
+      - {series: 'forgeyard_sidecar_uncertain_periods_total{job="forgeyard-sidecar",instance="host-a",cause="stood-still"}', values: 0+1x16}
+      - {series: 'forgeyard_sidecar_confirmed_seconds_ago{job="forgeyard-sidecar",instance="host-a"}', values: 1+60x16}
+      - {series: 'forgeyard_sidecar_cache_write_errors_total{job="forgeyard-sidecar",instance="host-a"}', values: 0+1x16}
+      - {series: 'forgeyard_sidecar_kill_timer_works{job="forgeyard-sidecar",instance="host-a"}', values: 0x16}
+    alert_rule_test:
+      - alertname: ForgeyardNodeFlaps
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: forgeyard-sidecar, instance: host-a, node: ci-2, severity: warning}
+            exp_annotations:
+              summary: The sidecar of node ci-2 at host-a repeatedly fails to renew its leases in time.
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-flaps
+      - alertname: ForgeyardSidecarCannotRenew
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: forgeyard-sidecar, instance: host-a, node: ci-2, severity: warning}
+            exp_annotations:
+              summary: The sidecar of node ci-2 at host-a has no session, so its jobs cannot start.
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-renews-late
+      - alertname: ForgeyardSidecarDiskErrors
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: forgeyard-sidecar, instance: host-a, node: ci-2, severity: warning}
+            exp_annotations:
+              summary: The sidecar of node ci-2 at host-a cannot write to its disk.
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-sidecar-cannot-write
+      - alertname: ForgeyardKillTimerBroken
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: forgeyard-sidecar, instance: host-a, node: ci-2, severity: warning}
+            exp_annotations:
+              summary: The sidecar of node ci-2 at host-a can send requests after its lease if it is frozen.
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#the-kill-timer-does-not-work
+
+  - name: a sidecar that is down has its latest name, and one that never responded has none
+    interval: 1m
+    input_series:
+      - {series: 'forgeyard_sidecar_start_timestamp_seconds{job="forgeyard-sidecar",instance="host-a",node="ci-1"}', values: 1 stale}
+      - {series: 'forgeyard_sidecar_start_timestamp_seconds{job="forgeyard-sidecar",instance="host-a",node="ci-2"}', values: _ 60 stale}
+      - {series: 'up{job="forgeyard-sidecar",instance="host-a"}', values: 1 1 0x20}
+      - {series: 'up{job="forgeyard-sidecar",instance="host-b"}', values: 0x22}
+    alert_rule_test:
+      - alertname: ForgeyardSidecarDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: forgeyard-sidecar, instance: host-a, node: ci-2, severity: warning}
+            exp_annotations:
+              summary: The sidecar of node ci-2 at host-a does not respond.
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-node-died
+          - exp_labels: {job: forgeyard-sidecar, instance: host-b, severity: warning}
+            exp_annotations:
+              summary: The sidecar at host-b does not respond.
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-node-died
+
+  - name: an alert of the doctor names the nodes of its findings
+    interval: 1m
+    input_series:
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="renewals"}', values: 1x12}
+      - {series: 'forgeyard_node_findings{job="forgeyard-authority",instance="authority-1",check="renewals",node="ci-2",tenants="acme"}', values: 1x12}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="clocks"}', values: 1x12}
+      - {series: 'forgeyard_node_findings{job="forgeyard-authority",instance="authority-1",check="clocks",node="ci-2",tenants="acme"}', values: 1x12}
+    alert_rule_test:
+      - alertname: ForgeyardNodesRenewLate
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: forgeyard-authority, node: ci-2, tenants: acme, severity: warning}
+            exp_annotations:
+              summary: ci-2 keeps renewing slowly, was uncertain or has crashed several times, or cannot run jobs.
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-renews-late
+      - alertname: ForgeyardClockWrong
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: forgeyard-authority, severity: warning}
+            exp_annotations:
+              summary: The clock of the store, of a replica or of a node is wrong.
+              description: "Check node ci-2. "
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#a-clock-is-wrong

@@ -33,6 +33,7 @@ var metricSections = []struct{ prefix, section string }{
 	{"authority/internal/fleet/notify/", "store"},
 	{"authority/internal/fleet/", "nodes"},
 	{"authority/internal/monitor/audit/", "audit"},
+	{"authority/internal/monitor/doctor/nodemetrics.go", "eachnode"},
 	{"authority/internal/monitor/doctor/unwellnodes.go", "unwell"},
 	{"authority/internal/monitor/doctor/", "state"},
 	{"authority/internal/monitor/webhook/", "events"},

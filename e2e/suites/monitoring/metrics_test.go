@@ -153,6 +153,7 @@ func TestDaemonsThatHaveJustStartedServeWhatPageAndAlertsName(t *testing.T) {
 		_, scrape = getFromOps(t, sidecar.Ops, "/metrics")
 		return scrape, strings.Contains(scrape, "kill_timer_works")
 	})
+	require.Contains(t, scrape, `forgeyard_sidecar_start_timestamp_seconds{node="node-a"}`)
 	_, ofAuthority := getFromOps(t, s.Authority.Ops, "/metrics")
 	scrape += ofAuthority
 	page, served := documentedMetrics(t), seriesOf(scrape)
@@ -179,7 +180,7 @@ func requireSeriesOfAlerts(t *testing.T, served []series) {
 	// Prometheus makes up. The others have a series for each problem, and none before.
 	later := []string{
 		"up", "forgeyard_policy_refused", "concurrency_blocked_scope", "concurrency_device_down",
-		"forgeyard_unwell_node_lease_end_timestamp_seconds", "forgeyard_unwell_node_leases",
+		"forgeyard_unwell_node_lease_end_timestamp_seconds", "forgeyard_unwell_node_leases", "forgeyard_node_findings",
 	}
 	watched := map[string]bool{}
 	for _, a := range readAlerts(t) {

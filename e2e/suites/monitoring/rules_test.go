@@ -161,12 +161,16 @@ var (
 	grouping    = regexp.MustCompile(`\b(?:by|without|on|ignoring) \(([^)]*)\)`)
 	selector    = regexp.MustCompile(`\b([a-z_]\w*)(\{[^}]*\})?( *\()?`)
 	placeholder = regexp.MustCompile(`\{\{ ?(?:\$labels\.)?(\w+) ?\}\}`)
+
+	stringArgument = regexp.MustCompile(`, "[^"]*"`)
 )
 
 // parseSelectors lists the metrics of a query with the values of their matchers. It relies on promtool
 // to refuse what is no PromQL.
 func parseSelectors(expr string) (out []series) {
-	for _, m := range selector.FindAllStringSubmatch(grouping.ReplaceAllString(expr, ""), -1) {
+	expr = grouping.ReplaceAllString(expr, "")
+	expr = stringArgument.ReplaceAllString(expr, "")
+	for _, m := range selector.FindAllStringSubmatch(expr, -1) {
 		if m[3] != "" || slices.Contains([]string{"and", "or", "unless", "bool"}, m[1]) { // a function or an operator
 			continue
 		}

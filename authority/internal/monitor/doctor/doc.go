@@ -5,8 +5,8 @@
 //   - gather.go does all I/O, and keeps what must outlive a run.
 //   - transactions.go follows how the store serves the requests of each replica.
 //   - facts.go is the input of the checks, and checks.go lists them. They are in the files check_*.go.
-//   - report.go makes the Report of one user, and metrics.go the gauges. unwellnodes.go has those
-//     that name a node.
+//   - report.go makes the Report of one user, and metrics.go the gauges. unwellnodes.go and
+//     nodemetrics.go have those that name a node.
 //
 // # Guarantees
 //

@@ -64,6 +64,7 @@ type runResult struct {
 	silentReplicas []Replica
 	store          StoreState
 	unwell         unwellNodes
+	byNode         nodeCounts
 }
 
 // New returns a Doctor. It starts nothing. Every check is Unknown until the first run has ended.
@@ -75,6 +76,7 @@ func New(cfg Config) *Doctor {
 	d.blocked = newBlockedScopeGauge(d.core.Metrics)
 	if d.core.Metrics != nil {
 		d.core.Metrics.MustRegister(newUnwellNodeCollector(func() unwellNodes { return d.currentRun().unwell }))
+		d.core.Metrics.MustRegister(newNodeCountCollector(func() nodeCounts { return d.currentRun().byNode }))
 	}
 	return d
 }
@@ -201,6 +203,7 @@ func (d *Doctor) runChecks(ctx context.Context) {
 		r.verdicts = append(r.verdicts, v)
 	}
 	r.unwell = findUnwellNodes(f)
+	r.byNode = countByNode(f, r.verdicts)
 	d.gauges.updateFromFacts(f)
 	d.blocked.updateFromFacts(f)
 	before := d.buildReport(unrestrictedReader())
@@ -237,6 +240,7 @@ func (d *Doctor) currentRun() *runResult {
 func (r runResult) withAllChecksFailed(why string) *runResult {
 	r.verdicts = slices.Repeat([]verdict{{err: plainError(why)}}, len(allChecks()))
 	r.unwell = unwellNodes{}
+	r.byNode = nodeCounts{}
 	return &r
 }
 

@@ -91,6 +91,10 @@ func (g gauges) updateFromFacts(f *facts) {
 	g.nodes.WithLabelValues("expired").Set(expired)
 }
 
+func newDesc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc(name, help, labels, nil)
+}
+
 // maxBlockedScopeSeries bounds the series, because a data loss can block every scope.
 const maxBlockedScopeSeries = 100
 

@@ -123,15 +123,12 @@ func (u *unwellNodes) addNode(n unwellNode) {
 
 // newUnwellNodeCollector exports the result of the latest run, so a scrape costs nothing for a healthy node.
 func newUnwellNodeCollector(latest func() unwellNodes) prometheus.CollectorFunc {
-	desc := func(name, help string, labels ...string) *prometheus.Desc {
-		return prometheus.NewDesc(name, help, labels, nil)
-	}
-	leases := desc("forgeyard_unwell_node_leases", "Leases of a node that is not well. `condition` is its health.", "node", "tenants", "condition")
-	since := desc("forgeyard_unwell_node_uncertain_since_timestamp_seconds", "When an `uncertain` or `silent` node became uncertain.", "node", "tenants")
-	sessionEnd := desc("forgeyard_unwell_node_session_end_timestamp_seconds", "When the session of a node that is not well expires. Its jobs without a grace are lost by then.", "node", "tenants")
-	leaseEnd := desc("forgeyard_unwell_node_lease_end_timestamp_seconds", "When the lease of a node that is not well ends, with the grace. Under the policy `free`, another job can get the scope earlier.", "node", "tenants", "scope")
-	omitted := desc("forgeyard_unwell_omitted", "What the metrics of unwell nodes leave out: `nodes-at-risk`, `other-nodes`, and `scopes` of the nodes that are listed.", "what")
-	outageEnd := desc("forgeyard_shared_outage_end_timestamp_seconds", "When the latest outage ended that most nodes have shared. It is 0 without one in the last hour.")
+	leases := newDesc("forgeyard_unwell_node_leases", "Leases of a node that is not well. `condition` is its health.", "node", "tenants", "condition")
+	since := newDesc("forgeyard_unwell_node_uncertain_since_timestamp_seconds", "When an `uncertain` or `silent` node became uncertain.", "node", "tenants")
+	sessionEnd := newDesc("forgeyard_unwell_node_session_end_timestamp_seconds", "When the session of a node that is not well expires. Its jobs without a grace are lost by then.", "node", "tenants")
+	leaseEnd := newDesc("forgeyard_unwell_node_lease_end_timestamp_seconds", "When the lease of a node that is not well ends, with the grace. Under the policy `free`, another job can get the scope earlier.", "node", "tenants", "scope")
+	omitted := newDesc("forgeyard_unwell_omitted", "What the metrics of unwell nodes leave out: `nodes-at-risk`, `other-nodes`, and `scopes` of the nodes that are listed.", "what")
+	outageEnd := newDesc("forgeyard_shared_outage_end_timestamp_seconds", "When the latest outage ended that most nodes have shared. It is 0 without one in the last hour.")
 	return func(out chan<- prometheus.Metric) {
 		set := func(d *prometheus.Desc, value int64, labels ...string) {
 			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), labels...)
