@@ -117,11 +117,13 @@ func (p *Proxy) isFromHoldUser(r *http.Request, key ownership.Key) bool {
 	if err == nil && egress.IsHolderOrRoot(uid, hold.UID) {
 		return true
 	}
+	log := p.cfg.Log.With(zap.Stringer("scope", hold.Scope), zap.String("node", p.cfg.Node), zap.Stringer("epoch", hold.Epoch))
 	if err != nil {
 		p.failIfCallerUnknown(r, key)
+		log.Info("a request was rejected, because its user was not found; its client may have timed out", zap.Error(err))
+		return false
 	}
-	p.cfg.Log.Warn("the caller is another user than the holder", zap.Stringer("scope", hold.Scope), zap.String("node", p.cfg.Node),
-		zap.Stringer("epoch", hold.Epoch), zap.Uint32("uid", uid), zap.Error(err))
+	log.Warn("the caller is another user than the holder", zap.Uint32("uid", uid))
 	return false
 }
 

@@ -61,6 +61,8 @@ type bench struct {
 
 // options change a bench.
 type options struct {
+	serveAfter <-chan struct{} // the proxy accepts no connection before it is closed
+
 	commit func(func() error) error
 	flush  time.Duration // of the journal
 	file   string        // of the journal; empty: a new one
@@ -166,6 +168,9 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	}
 	go func() {
 		defer close(stopped)
+		if o.serveAfter != nil {
+			<-o.serveAfter
+		}
 		b.proxy.Serve(ctx, l)
 	}()
 	sc, err := scope.Parse("acme/environment:prod")
