@@ -64,10 +64,11 @@ func (s *txState) listReplaceableWaiters(f lease.Facts, w waitqueue.Waiter) ([]w
 			s.missingLocks = append(s.missingLocks, other.Scopes()...)
 		}
 		if !other.Supersedable {
+			why := s.explainEarlierPolicy(other.Operation, other.Scopes()...)
 			return nil, &lease.Answer{
 				Code:   lease.Rejected,
 				Reason: lease.NotSupersedable,
-				Detail: fmt.Sprintf("%s is waiting and cannot be replaced; use --mode queue to wait behind it", other.Holder),
+				Detail: fmt.Sprintf("%s is waiting and cannot be replaced%s; use --mode queue to wait behind it", other.Holder, why),
 			}
 		}
 		if isOlderThanOrdinal(w, other.Ordinal) {
@@ -175,8 +176,19 @@ func (s *txState) notSupersedableRefusal(f lease.Facts, l lease.Lease) *lease.An
 		Reason: lease.NotSupersedable,
 		Epoch:  l.Epoch,
 		Holder: f.Summarize(l, v),
-		Detail: fmt.Sprintf("%s is running and cannot be replaced; use --mode queue to wait for it", l.Holder),
+		Detail: fmt.Sprintf("%s is running and cannot be replaced%s; use --mode queue to wait for it", l.Holder, s.explainEarlierPolicy(l.Operation(), l.Scope)),
 	}
+}
+
+// explainEarlierPolicy returns a clause for work that is not supersedable although its policies are, or "".
+// A reload must not reach such work: its sidecar may have let a rollback share the lease, because nothing
+// could supersede that.
+func (s *txState) explainEarlierPolicy(operation lease.Operation, scopes ...scope.Scope) string {
+	isForbidden := slices.ContainsFunc(scopes, func(sc scope.Scope) bool { return !s.policyOf(sc).Supersedable })
+	if isForbidden || operation.Final() {
+		return ""
+	}
+	return ", because it was not supersedable when it asked, and a new policy applies only to its next request"
 }
 
 // checkSelfDeadlock refuses a request for what its own operation holds elsewhere: it
