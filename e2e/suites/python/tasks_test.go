@@ -23,3 +23,11 @@ func TestHold_RejectsADecoratedGenerator(t *testing.T) {
 	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "test_generators.py")
 	require.Contains(t, pytest.wait(), "= 9 passed in ")
 }
+
+func TestHold_FailsAtOnceIfNested(t *testing.T) {
+	t.Parallel()
+	s := startStackWithRule(t, map[string]any{"match": "acme/custom:pool", "why": "test", "capacity": 2})
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
+	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "test_nested.py")
+	require.Contains(t, pytest.wait(), "= 10 passed in ")
+}
