@@ -15,7 +15,7 @@ const (
 	Replicas = 3
 	Count    = 200
 
-	retryPause = time.Second
+	retryPause = time.Second // covers the first pauses of Lead
 )
 
 const (

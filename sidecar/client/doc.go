@@ -3,13 +3,12 @@
 //
 // A controller needs only these names:
 //
-//   - [Dial] returns a client, and [Client.Acquire] a [Hold] on a scope.
-//   - [Wait] and [Patient] make a replica wait as a standby. With [Mode], the preferred
-//     replica takes its scope back.
-//   - [Hold.Context] ends when the work has to stop.
+//   - [Dial] returns a client, and [Client.Acquire] one [Hold] on a scope.
+//   - [Client.Lead] waits as a standby, and calls a function with a hold while the scope is
+//     owned. With [Mode], the preferred replica takes its scope back.
+//   - [RepeatEvery] makes that function from one pass of the controller.
 //   - [Part.HTTPClient] sends fenced writes, and [Part.Token] returns the fencing token for
 //     other writes. A Hold has both methods.
-//   - [Hold.Release] ends the hold, and returns an error if it was lost.
 //
 // The guide docs/guides/go.md has a whole controller with replicas and shards.
 //

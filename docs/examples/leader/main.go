@@ -27,27 +27,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	repeat(ctx, func() error { return lead(ctx, sidecar, shop) })
-}
-
-// lead waits for the scope, and reconciles until the lease is lost or ctx ends.
-func lead(ctx context.Context, sidecar *client.Client, shop scope.Scope) error {
-	hold, err := sidecar.Acquire(ctx, shop, client.Wait(time.Hour), client.Patient())
-	if err != nil {
-		return err
-	}
-	log.Printf("leading with token %d", hold.Token())
-	work, cancel := context.WithCancel(hold.Context())
-	defer cancel()
-	stopWatching := context.AfterFunc(ctx, cancel)
-	defer stopWatching()
-
-	repeat(work, func() error { return reconcile(work, hold) })
-
-	release, cancelRelease := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-	defer cancelRelease()
-	_, err = hold.Release(release)
-	return err
+	sidecar.Lead(ctx, shop, client.RepeatEvery(time.Second, reconcile))
 }
 
 func reconcile(ctx context.Context, hold *client.Hold) error {
@@ -70,17 +50,4 @@ func reconcile(ctx context.Context, hold *client.Hold) error {
 		return fmt.Errorf("plans responded %s", resp.Status)
 	}
 	return nil
-}
-
-// repeat calls step, with pauses of a second, until ctx ends.
-func repeat(ctx context.Context, step func() error) {
-	for ctx.Err() == nil {
-		if err := step(); err != nil {
-			log.Print(err)
-		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-		}
-	}
 }

@@ -26,12 +26,6 @@ const (
 	shards   = 200
 )
 
-type controller struct {
-	sidecar *client.Client
-	name    string
-	db      *sql.DB
-}
-
 func main() {
 	replica := flag.Int("replica", 0, "number of this replica")
 	flag.Parse()
@@ -42,74 +36,45 @@ func main() {
 		log.Fatal(err)
 	}
 	defer sidecar.Close()
-	c := &controller{sidecar: sidecar, name: fmt.Sprint("shop-", *replica)}
+	var db *sql.DB
 	if url := os.Getenv("DATABASE_URL"); url != "" {
-		if c.db, err = sql.Open("pgx", url); err != nil {
+		if db, err = sql.Open("pgx", url); err != nil {
 			log.Fatal(err)
 		}
-		c.db.SetMaxOpenConns(4)
-		c.db.SetMaxIdleConns(4)
+		db.SetMaxOpenConns(4)
+		db.SetMaxIdleConns(4)
 	}
 
+	holder := client.As(lease.HolderController, fmt.Sprint("shop-", *replica))
 	var workers sync.WaitGroup
 	for shard := range shards {
+		name, err := scope.Parse(fmt.Sprintf("acme/custom:shard-%d", shard))
+		if err != nil {
+			log.Fatal(err)
+		}
 		mode := lease.ModeQueue
 		if shard%replicas == *replica {
 			mode = lease.ModeCancelPrevious
 		}
-		workers.Go(func() {
-			for ctx.Err() == nil {
-				if err := c.serve(ctx, shard, mode); err != nil {
-					log.Printf("shard %d: %v", shard, err)
-				}
-				sleep(ctx, time.Second)
-			}
+		work := client.RepeatEvery(3*time.Second, func(ctx context.Context, hold *client.Hold) error {
+			return reconcile(ctx, db, hold, shard)
 		})
+		workers.Go(func() { sidecar.Lead(ctx, name, work, holder, client.Mode(mode)) })
 	}
 	workers.Wait()
 }
 
-// serve waits for a shard, and reconciles it until it is lost or superseded, or ctx ends.
-func (c *controller) serve(ctx context.Context, shard int, mode lease.Mode) error {
-	name, err := scope.Parse(fmt.Sprintf("acme/custom:shard-%d", shard))
-	if err != nil {
-		return err
-	}
-	holder := client.As(lease.HolderController, c.name)
-	// Patient also waits while the scope is closed, for example by an operator.
-	hold, err := c.sidecar.Acquire(ctx, name, holder, client.Mode(mode), client.Wait(time.Hour), client.Patient())
-	if err != nil {
-		return err
-	}
-	log.Printf("shard %d: serving with token %d", shard, hold.Token())
-	work, cancel := context.WithCancel(hold.Context())
-	defer cancel()
-	stopWatching := context.AfterFunc(ctx, cancel)
-	defer stopWatching()
-
-	for work.Err() == nil {
-		if err := c.reconcile(work, hold, shard); err != nil {
-			log.Printf("shard %d: %v", shard, err)
-		}
-		sleep(work, 3*time.Second)
-	}
-	release, cancelRelease := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-	defer cancelRelease()
-	_, err = hold.Release(release)
-	return err
-}
-
 // reconcile has a timeout, so that a call without a response does not stop the shard.
-func (c *controller) reconcile(ctx context.Context, hold *client.Hold, shard int) error {
+func reconcile(ctx context.Context, db *sql.DB, hold *client.Hold, shard int) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	if err := putPlan(ctx, hold, shard); err != nil {
 		return err
 	}
-	if c.db == nil {
+	if db == nil {
 		return nil
 	}
-	return c.recordPlan(ctx, hold, shard)
+	return recordPlan(ctx, db, hold, shard)
 }
 
 func putPlan(ctx context.Context, hold *client.Hold, shard int) error {
@@ -133,13 +98,13 @@ func putPlan(ctx context.Context, hold *client.Hold, shard int) error {
 	return nil
 }
 
-func (c *controller) recordPlan(ctx context.Context, hold *client.Hold, shard int) error {
+func recordPlan(ctx context.Context, db *sql.DB, hold *client.Hold, shard int) error {
 	const (
 		limits = `SET LOCAL idle_in_transaction_session_timeout = '5s'; SET LOCAL statement_timeout = '5s'`
 		fence  = `SELECT forgeyard.fence($1, $2, $3)`
 		write  = `INSERT INTO applied VALUES ($1, 'v41') ON CONFLICT (shard) DO UPDATE SET plan = excluded.plan`
 	)
-	tx, err := c.db.BeginTx(ctx, nil)
+	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -154,11 +119,4 @@ func (c *controller) recordPlan(ctx context.Context, hold *client.Hold, shard in
 		return err
 	}
 	return tx.Commit()
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -62,7 +62,7 @@ func TestSmallController_LeaderAndStandbyTakeTurns(t *testing.T) {
 		return p
 	}
 	awaitTerm := func(p *cluster.Process, nth int) (token string) {
-		token = awaitLog(t, p, `leading with token (\d+)\n`, nth)[1]
+		token = awaitLog(t, p, `: leading scope=\S+ token=(\d+)\n`, nth)[1]
 		hasWritten := poll.Until(waitTimeout, pollInterval, func() bool {
 			_, found := writtenTokens.Load(token)
 			return found

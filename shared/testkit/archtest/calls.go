@@ -72,8 +72,6 @@ func allowedClockReaders() map[string]string {
 		"shared/clock": "it is the clock",
 		"sidecar/internal/process/supervise/group.go": "polls whether a process group is empty, for which the kernel has no event; it decides nothing by time",
 		"sidecar/internal/process/observe/await.go":   "polls whether a process has ended, on a kernel that has no event for that; it decides nothing by time",
-		"docs/examples/leader":                        "a program for users to copy, who have no injected clock",
-		"docs/examples/shards":                        "a program for users to copy, who have no injected clock",
 		"authority/dev.go":                            "assembly: the first certificates of a development authority are made before it has a clock to inject",
 	}
 }
