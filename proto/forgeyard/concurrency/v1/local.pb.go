@@ -992,7 +992,7 @@ type HoldEvent struct {
 	Reason         string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"` // why uncertain, lost or refused
 	Detail         string                 `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"` // for people
 	UncertainIn    *durationpb.Duration   `protobuf:"bytes,8,opt,name=uncertain_in,json=uncertainIn,proto3" json:"uncertain_in,omitempty"`
-	DeadlineIn     *durationpb.Duration   `protobuf:"bytes,9,opt,name=deadline_in,json=deadlineIn,proto3" json:"deadline_in,omitempty"`                                                                      // the hard deadline
+	DeadlineIn     *durationpb.Duration   `protobuf:"bytes,9,opt,name=deadline_in,json=deadlineIn,proto3" json:"deadline_in,omitempty"`                                                                      // the hard deadline: stop then by your own clock, or at deadline_at_boottime if that is earlier
 	Holder         *Summary               `protobuf:"bytes,10,opt,name=holder,proto3" json:"holder,omitempty"`                                                                                               // who has it instead
 	BaseUrls       map[string]string      `protobuf:"bytes,11,rep,name=base_urls,json=baseUrls,proto3" json:"base_urls,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // provider -> URL
 	InFlight       int32                  `protobuf:"varint,13,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
