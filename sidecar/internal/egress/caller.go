@@ -50,6 +50,17 @@ func IsCallerUnknown(c net.Conn) bool {
 	return err != nil
 }
 
+// IsClosedLocalCaller reports whether a connection comes from the loopback of this process's network, and its caller
+// has closed its socket.
+func IsClosedLocalCaller(c net.Conn) bool {
+	from, isHere := c.RemoteAddr().(*net.TCPAddr) // one from another network has an IdentifiedAddr
+	if !isHere || !from.IP.IsLoopback() {
+		return false
+	}
+	_, err := CallerSocket(c)
+	return errors.Is(err, errCallerGone)
+}
+
 // countCallerQueue is delivery.Sender.CountQueued for a connection with these addresses.
 func countCallerQueue(local, remote net.Addr) (bytes int64, isKnown bool) {
 	if _, isUnix := local.(*net.UnixAddr); isUnix { // a write goes straight into the receive queue

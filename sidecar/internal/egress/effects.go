@@ -41,6 +41,8 @@ type RunningEffect struct {
 
 	Summarized bool // End has left it unknown, and the journal lists it only in a summary
 
+	HasWaited bool // for its hold or for the authority, before it could begin
+
 	isUnanswered bool // see MarkUnanswered
 
 	records []record // one for each lease of Permit, whose mutex changing guards them

@@ -59,8 +59,10 @@ type WaitingRequest struct {
 // CanWait. A refusal is recorded already.
 func (w *WaitingRequest) Begin(ctx context.Context, x Effects, e effect.Effect, r RetryPolicy) (*RunningEffect, *effect.Effect, *gate.Refusal) {
 	permit, refused := w.Call.Admit()
+	hasWaited := false
 	for {
 		if refused != nil {
+			hasWaited = true
 			permit, refused = w.Readmit(ctx, refused)
 		}
 		if refused != nil {
@@ -73,6 +75,9 @@ func (w *WaitingRequest) Begin(ctx context.Context, x Effects, e effect.Effect, 
 		var life *RunningEffect
 		var prior *effect.Effect
 		life, prior, refused = x.Begin(permit, e, r)
+		if life != nil {
+			life.HasWaited = hasWaited
+		}
 		if !CanWait(refused) {
 			return life, prior, refused
 		}

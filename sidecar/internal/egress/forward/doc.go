@@ -9,7 +9,11 @@
 //   - The sidecar dials the provider only when the intent is durable and the scope is
 //     held (TestI4_TheIntentIsDurableBeforeTheDial,
 //     TestAConnectionIsRefusedWhileNotOwned), and only for the user who holds it
-//     (TestOnlyTheHoldersUserConnects).
+//     (TestOnlyTheHoldersUserConnects). The plain TCP port of a device also serves a local caller that has closed
+//     (TestDevice_GetsTheCommandsOfCallersThatCloseAtOnce), unless that has waited through an outage
+//     (TestDevice_GetsNoCommandOfAClosedCallerAfterAnOutage).
+//   - The connections to one address of a device are dialled in the order of their arrival
+//     (TestDevice_GetsItsConnectionsInTheOrderOfTheirArrival).
 //   - When the hold is lost or revoked, both halves of its connections are reset, also
 //     idle ones, and the kernel delivers nothing afterwards
 //     (TestFC81_AConsoleEndsWithinASecondOfTheRevoke,
@@ -91,6 +95,8 @@
 // An early end of a connection whose provider has vanished: the kernel tries for 15 minutes to
 // deliver what was written.
 //
-// Service for a caller over TCP that closes before the sidecar has found its user. The kernel no longer tells that,
-// so the caller is refused, and its job fails.
+// Service for any other caller over TCP that closes before the sidecar has found its user. The kernel no longer tells
+// that, so the caller is refused, and its job fails.
+//
+// The order of connections under a scope that is no device, if a dial takes longer than maxDialTurn.
 package forward

@@ -19,7 +19,11 @@ func (f *Forwarder) forwardReadOnly(from caller, w destination) {
 	ctx, cancel := context.WithCancel(f.ending)
 	defer cancel()
 	defer f.cfg.Gate.OnLoss(w.hold.Key, cancel)()
-	up, err := w.dial(ctx, func(string, string, syscall.RawConn) error { return nil })
+	if err := w.turn.await(ctx); err != nil {
+		from.reject(w, w.dialRefusal(err), err)
+		return
+	}
+	up, err := f.dialAndEndTurn(ctx, from.connectedSocket(), w, func(string, string, syscall.RawConn) error { return nil })
 	if err != nil {
 		from.reject(w, w.dialRefusal(err), err)
 		return
