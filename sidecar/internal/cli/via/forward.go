@@ -119,7 +119,7 @@ func (f *forwarder) forwardConnections(listener *net.TCPListener, target string)
 		switch {
 		case err == nil:
 			f.connections.Add(1)
-			go f.forwardConnection(conn, target)
+			f.forwardConnection(conn, target)
 		case hasEnded:
 			return
 		case f.ended.Err() == nil:
@@ -128,6 +128,7 @@ func (f *forwarder) forwardConnections(listener *net.TCPListener, target string)
 	}
 }
 
+// forwardConnection returns when the stream is open, so that the streams have the order of the connections.
 func (f *forwarder) forwardConnection(conn *net.TCPConn, target string) {
 	stream, err := f.link.session.OpenStream()
 	if err == nil {
@@ -138,8 +139,10 @@ func (f *forwarder) forwardConnection(conn *net.TCPConn, target string) {
 		return
 	}
 	reader := drainingReader{conn: conn, ended: f.ended}
-	defer context.AfterFunc(f.ended, reader.limitNextRead)()
-	f.link.splice(conn, reader, stream, func() {})
+	go func() {
+		defer context.AfterFunc(f.ended, reader.limitNextRead)()
+		f.link.splice(conn, reader, stream, func() {})
+	}()
 }
 
 // drainingReader fails after the end of the command if nothing is left to read. A process outside its group then
@@ -170,22 +173,29 @@ func (l *link) serveConnections(variables map[string]string, onUploaded func()) 
 		if err != nil {
 			return
 		}
-		go l.serveConnection(stream, allowed, sync.OnceFunc(onUploaded))
+		conn := dialTarget(stream, allowed) // before the next stream, to keep their order
+		go func() {
+			noteUpload := sync.OnceFunc(onUploaded)
+			defer noteUpload()
+			defer stream.Close()
+			if conn != nil { // else the command sees a reset
+				l.splice(conn, conn, stream, noteUpload)
+			}
+		}()
 	}
 }
 
-func (l *link) serveConnection(stream *yamux.Stream, allowed map[string]bool, onUploaded func()) {
-	defer onUploaded()
-	defer stream.Close()
+// dialTarget connects to the address that a new stream names. It returns nil if that is not allowed, or fails.
+func dialTarget(stream *yamux.Stream, allowed map[string]bool) *net.TCPConn {
 	target, err := readFrame(stream, make([]byte, maxFrameSize))
 	if err != nil || !allowed[string(target)] {
-		return
+		return nil
 	}
 	conn, err := net.Dial("tcp", string(target))
-	if err != nil { // the command sees a reset
-		return
+	if err != nil {
+		return nil
 	}
-	l.splice(conn.(*net.TCPConn), conn, stream, onUploaded)
+	return conn.(*net.TCPConn)
 }
 
 // splice copies both ways. It passes on a half-close and a reset, because the sidecar judges a connection by its end.

@@ -69,6 +69,26 @@ func TestForward_KeepsAHalfClose(t *testing.T) {
 	}
 }
 
+func TestForward_KeepsTheOrderOfConnections(t *testing.T) {
+	t.Parallel()
+	listener := listen(t)
+	address := forwardTo(t, listener.Addr().String(), listener.Addr().String())
+	const connections = 100
+	for i := range byte(connections) {
+		_, err := dial(t, address).Write([]byte{i})
+		require.NoError(t, err)
+	}
+	for i := range byte(connections) {
+		accepted, err := listener.Accept()
+		require.NoError(t, err)
+		got := make([]byte, 1)
+		_, err = io.ReadFull(accepted, got)
+		require.NoError(t, err)
+		require.Equal(t, i, got[0])
+		accepted.Close()
+	}
+}
+
 func TestForward_PassesOnAReset(t *testing.T) {
 	t.Parallel()
 	t.Run("to the command", func(t *testing.T) {
