@@ -222,6 +222,7 @@ func TestRemoteLab_ServesTheJobAndTheLaptopOfTheGuide(t *testing.T) {
 	borrow := readBlockOf(t, "labs.md", "Wait for a board") + "\n" // each repeat extends the loan
 	require.Contains(t, desk.runScript(borrow+readBlockOf(t, "labs.md", "See the end")), "run:desk-kim until ")
 	require.Equal(t, "ready", desk.runScript(borrow+readBlockOf(t, "labs.md", "Run a script")))
+	require.Equal(t, "ready", desk.runScript(borrow+readBlockOf(t, "labs.md", "Watch the console")))
 	require.Equal(t, 1, strings.Count(l.deviceStates(), "held"))
 
 	tunnel := desk.prepareShell(borrow + strings.Replace(readBlockOf(t, "labs.md", "Forward"), "\nssh", "\nexec ssh", 1))
