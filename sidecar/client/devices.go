@@ -21,6 +21,13 @@ func (c *Client) AcquireAny(ctx context.Context, selectors []string, opts ...Opt
 	return c.Acquire(ctx, scope.Scope{}, append([]Option{func(o *options) { o.request.Any = selectors }}, opts...)...)
 }
 
+// ShareDevices uses the devices of the run or loan around this process. If that job has a device which the request
+// names or selects, the hold shares that lease and its Grace, and never gets another device. It waits while another
+// request uses the device. A job with some of the wanted devices, but too few, gets a *RefusedError.
+//
+// If the sidecar cannot see this process, also pass FORGEYARD_HOLD_KEY as Parent.
+func ShareDevices() Option { return func(o *options) { o.request.ShareDevices = true } }
+
 // Labels returns the labels of a device in the inventory, however it was acquired. Other scopes have none.
 func (p Part) Labels() device.Labels {
 	labels, _ := device.NewLabels(p.lastEvent().GetLabels()) // the sidecar has checked them

@@ -14,6 +14,7 @@
 //	refusals.go                 or is refused
 //	formerrequests.go           a request of the previous process waits for its caller
 //	sharing.go, localqueue.go        a request inside a hold shares its lease, one request at a time
+//	jobdevices.go               a request uses the devices of its job
 //	lineage.go                  a request waits for another job of its lineage
 //	claims.go                   a grant is stored and claimed, and its gate opens
 //	session.go, heartbeat.go    the session is registered and renewed

@@ -84,6 +84,7 @@ func (n *holds) finishHold(h *hold) {
 	n.sharing.unindexHold(h)
 	n.unassignLease(h)
 	n.turns.wakeWaiters(h)
+	n.turns.wakeDeviceWaiters(h)
 	n.timers.cancel(h, cutCalls)
 	if h.term.State != ownership.Lost {
 		n.setState(h, ownership.Unowned, h.term.Reason, h.term.Detail)

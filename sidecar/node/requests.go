@@ -25,6 +25,8 @@ type request struct {
 	storedDigest string
 	// enclosing has the holds in which the request is known to be nested.
 	enclosing []ownership.Key
+	// jobDevices has one hold for each device of its job that it wants. It is empty without ShareDevices.
+	jobDevices []*hold
 	// workers are the processes that the caller had started before a restart, until all of them have exited.
 	workers []Binding
 	// wasSent is true once an attempt has begun.
@@ -110,6 +112,9 @@ func (r *Request) digest() string {
 	}
 	if r.KeepsDespiteFailure {
 		fmt.Fprint(h, " despite failure")
+	}
+	if r.ShareDevices {
+		fmt.Fprint(h, " share devices")
 	}
 	if options := r.Options.Decisive(); options != (lease.RequestOptions{}) {
 		fmt.Fprintf(h, " options %s", formatOptions(options))
@@ -207,6 +212,7 @@ func (n *requests) handleStart(e Start) {
 	}
 	n.indexRequest(r)
 	n.jobs.addRequest(r)
+	n.sharing.enterJobDevices(r)
 	n.turns.onRequestStarted(r)
 	n.work.Answer.Hold = e.Keys[0]
 	n.timers.set(r.holds[0], waitTimeout, n.fromNow(max(r.Wait, responseTimeout)))
@@ -254,6 +260,9 @@ func (n *requests) listWaiting() []*request {
 // leases, so that it recognises a grant in any set.
 func (n *requests) sendAcquire(r *request) {
 	n.turns.stopWaitingForHold(r)
+	if !n.sharing.bindJobDevices(r) {
+		return
+	}
 	sharesLease := func(h *hold) bool { return n.sharing.findEnclosingHold(h) != nil }
 	r.sent = slices.DeleteFunc(slices.Clone(r.holds), sharesLease)
 	if n.handleLocally(r) || n.former.tryResume(r) {

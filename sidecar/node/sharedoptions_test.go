@@ -131,6 +131,7 @@ var otherFields = map[string]string{
 	"FromCLI":       "each hold has its own",
 	"ReportsBypass": "the run around it reports for both",
 	"LockOnly":      "each hold has its own",
+	"ShareDevices":  "TestShareDevices_UsesTheDevicesOfTheJobInTurn",
 	"Ticket":        "each hold has its own",
 	"FormerRequest": "it names a position in the queues of the authority",
 	"Origin":        "it describes a lease to operators, and decides nothing", "Trace": "it decides nothing",

@@ -49,7 +49,7 @@ func (n *sharing) unindexHold(h *hold) {
 
 // findRelatedHold returns the oldest hold on the scope of h that fits, among those that enclose it by
 // key or have a whole of its lineage. An heir finds none: it begins when the other hold has ended. A
-// request for any device finds none either, and gets a device of its own.
+// request for any device finds none either, and gets a device of its own, unless bindJobDevices has bound it.
 func (n *sharing) findRelatedHold(h *hold, fits func(*hold) bool) (oldest *hold) {
 	if h.request.Heir || h.wanted.Labels != "" {
 		return nil

@@ -105,6 +105,7 @@ type (
 		Keyless     bool          // it lacks the variables of an acquire, and has only the lineage and the id of its job
 		Inside      string        // a job on the same node whose leases it shares
 		Unrelated   bool          // only its process ties it to that job: it has neither its key nor its lineage, as in Python
+		JobDevices  bool          // it uses the devices of that job, as a pytest fixture does
 		Awaited     bool          // that job starts it when it works, and waits for its end
 		After       string        // a job that hands its scope on to this one
 		Pipeline    string        // its lineage, which other jobs share

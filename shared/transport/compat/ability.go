@@ -26,7 +26,7 @@ func List() []string {
 		"keeps", "handover-timeout", "lease-results", "reclaim", "detach-pid", "devices", "delegation",
 		"checks", "request-options", "job-fence", "remote-work", "all-waiting", "next-session", "exit-codes",
 		"left", "claims", "news", "grace", "recent-writes", "interruptions", "silence-policy",
-		"ends-with-job", "job-steps",
+		"ends-with-job", "job-steps", "share-devices",
 	}
 }
 

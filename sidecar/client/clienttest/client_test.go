@@ -39,6 +39,19 @@ func TestAcquireAny_GetsAllDevicesOrNone(t *testing.T) {
 	})
 }
 
+func TestShareDevices_UsesTheDeviceOfTheJob(t *testing.T) {
+	clienttest.Run(t, withPhones(), func(t *testing.T, c *clienttest.Cluster) {
+		sidecar := c.Node("build-1").Client()
+		selectors := []string{"model=pixel8"}
+		job, err := sidecar.AcquireAny(t.Context(), selectors)
+		require.NoError(t, err)
+		test, err := sidecar.AcquireAny(t.Context(), selectors, client.Parent(job.Key()), client.ShareDevices())
+		require.NoError(t, err)
+		require.Equal(t, job.Scope(), test.Scope())
+		require.Len(t, c.Leases(job.Scope()), 1)
+	})
+}
+
 func TestAcquireAny_IsBusyAndRefusedWhileOthersHoldTheDevices(t *testing.T) {
 	clienttest.Run(t, withPhones(), func(t *testing.T, c *clienttest.Cluster) {
 		sidecar := c.Node("build-1").Client()
