@@ -58,7 +58,7 @@ func TestConfineBlocksAndExplainsEverythingElse(t *testing.T) {
 		require.Equal(t, []string{
 			"blocked a connection to 192.0.2.1:80", "blocked a connection to [2001:db8::1]:80",
 			"nothing in the job has accepted a connection to localhost:80", "nothing in the job has accepted a connection to localhost:81",
-			"blocked a UDP packet to 192.0.2.1:8125: the fence carries no UDP. Use TCP\n",
+			"blocked a UDP packet to 192.0.2.1:8125: --confine passes no UDP. Use TCP\n",
 		}, said)
 	})
 }
