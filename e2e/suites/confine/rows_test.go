@@ -216,7 +216,7 @@ func listDifferentRows() []row {
 			script: `serve 0.0.0.0 9000 & until nc -z localhost 9000 2>/dev/null; do :; done; curl -sS api/callback; kill $!; wait`},
 		{name: "ports that the machine uses", script: `python3 -c 'import socket; socket.socket().bind(("", 3000))' 2>&1 | tail -n 1`, want: "in use", differsIn: everywhere},
 		{name: "abstract unix sockets", script: `python3 -c 'import socket; print(socket.socket(socket.AF_UNIX).connect_ex("\0display"))'`, want: "^0", differsIn: everywhere},
-		{name: "a reset by the job", script: `abort web1 7004 1; echo $?`, want: "^0", says: "is blocked: an HTTP write on the connection to"},
+		{name: "a reset by the job", script: `abort web1 7004 1; echo $?`, want: "^0", differsIn: everywhere, says: "is blocked: an HTTP write on the connection to"},
 		{name: "interfaces", script: `ip -o link | grep -o 'link/ether [0-9a-f:]*'`, want: "link/ether", differsIn: everywhere},
 	}
 }
