@@ -7,6 +7,7 @@ import (
 	"context"
 	"net/netip"
 	"syscall"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
@@ -67,7 +68,7 @@ func (n *Network) awaitSidecar(ctx context.Context, done <-chan struct{}) {
 
 // flushAddresses waits for the connections that the relay copies.
 func (n *Network) flushAddresses(ctx context.Context, selects func(netip.AddrPort) bool) *undelivered.Failure {
-	wait := delivery.Wait[*relayed]{Clock: n.cfg.Clock, Timeout: n.settleTimeout, IsHeldBack: n.cfg.IsUncertain, OnPending: func(*relayed) {}}
+	wait := delivery.Wait[*relayed]{Clock: n.cfg.Clock, Timeout: n.settleTimeout, IsHeldBack: n.cfg.IsUncertain, OnPending: n.newWaitReporter()}
 	stalled, pending := wait.Await(ctx, n.relay.listConnections(selects))
 	if len(stalled) > 0 {
 		return n.newFailure(stalled[0].to.String(), undelivered.Stalled)
@@ -81,13 +82,31 @@ func (n *Network) flushAddresses(ctx context.Context, selects func(netip.AddrPor
 	return nil
 }
 
-func (n *Network) newFailure(address string, cause undelivered.Cause) *undelivered.Failure {
-	for provider, at := range n.cfg.Providers {
-		if at == address {
-			return &undelivered.Failure{Provider: provider, Cause: cause}
+// newWaitReporter returns a function that says once what a long flush waits for.
+func (n *Network) newWaitReporter() func(*relayed) {
+	const silentTime = 2 * time.Second
+	began := n.cfg.Clock.Boot()
+	hasReported := false
+	return func(c *relayed) {
+		if !hasReported && n.cfg.Clock.Boot().Sub(began) >= silentTime {
+			hasReported = true
+			n.cfg.Say("the release waits until provider %s has all that the job has sent", n.nameProvider(c.to.String()))
 		}
 	}
-	return &undelivered.Failure{Provider: address, Cause: cause}
+}
+
+func (n *Network) newFailure(address string, cause undelivered.Cause) *undelivered.Failure {
+	return &undelivered.Failure{Provider: n.nameProvider(address), Cause: cause}
+}
+
+// nameProvider returns the address itself if that is not of the run's own holds.
+func (n *Network) nameProvider(address string) string {
+	for provider, at := range n.cfg.Providers {
+		if at == address {
+			return provider
+		}
+	}
+	return address
 }
 
 // serveFlush responds to a process of the job that is about to release a hold.
