@@ -41,7 +41,8 @@ func (c *Client) flushRelay(ctx context.Context, held *pb.HoldEvent, r *pb.Local
 	for _, part := range append([]*pb.HoldEvent{held}, held.GetMore()...) {
 		maps.Copy(addresses, part.GetAddresses())
 	}
-	failure := control.Flush(ctx, addresses)
+	defer c.flushing.Delete(r.GetHoldKey())
+	failure := control.Flush(ctx, addresses, func(provider string) { c.flushing.Store(r.GetHoldKey(), provider) })
 	if failure == nil {
 		return nil
 	}
@@ -69,11 +70,15 @@ func findUndeliveredEvent(err error) *pb.HoldEvent {
 }
 
 // FindAwaitedProvider reports whether the release of a hold waits until a provider has all that the job has sent. The
-// name is empty while the sidecar does not know it.
+// name is empty while the sidecar does not know it. While the run around this process still has the data, there is a
+// name, but isWaiting is false.
 func (c *Client) FindAwaitedProvider(ctx context.Context, key string) (provider string, isWaiting bool, _ error) {
 	m, err := pb.NewDeliveryServiceClient(c.conn).GetDelivery(ctx, &pb.GetDeliveryRequest{HoldKey: key})
 	if err != nil {
 		return "", false, toCallError(ctx, err)
+	}
+	if flushed, isFlushing := c.flushing.Load(key); isFlushing && !m.GetWaiting() {
+		return flushed.(string), false, nil
 	}
 	return m.GetProvider(), m.GetWaiting(), nil
 }

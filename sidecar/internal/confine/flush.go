@@ -82,15 +82,17 @@ func (n *Network) flushAddresses(ctx context.Context, selects func(netip.AddrPor
 	return nil
 }
 
-// newWaitReporter returns a function that says once what a long flush waits for.
+// newWaitReporter returns a function that says once what a long flush waits for. An inner run names its own providers.
 func (n *Network) newWaitReporter() func(*relayed) {
 	const silentTime = 2 * time.Second
 	began := n.cfg.Clock.Boot()
 	hasReported := false
 	return func(c *relayed) {
-		if !hasReported && n.cfg.Clock.Boot().Sub(began) >= silentTime {
+		provider := n.nameProvider(c.to.String())
+		isOwn := provider != c.to.String()
+		if isOwn && !hasReported && n.cfg.Clock.Boot().Sub(began) >= silentTime {
 			hasReported = true
-			n.cfg.Say("the release waits until provider %s has all that the job has sent", n.nameProvider(c.to.String()))
+			n.cfg.Say("the release waits until provider %s has all that the job has sent", provider)
 		}
 	}
 }

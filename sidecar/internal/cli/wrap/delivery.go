@@ -63,7 +63,7 @@ func (w *DeliveryWatch) askSidecar(ctx context.Context, c *client.Client, key st
 	}
 	if !isWaiting {
 		w.provider.Store(nil)
-		return ""
+		return provider
 	}
 	w.provider.Store(&provider)
 	select {

@@ -17,7 +17,7 @@ func FindMode() Mode { return Outside }
 func Expose(context.Context, []netip.AddrPort) error { return errors.ErrUnsupported }
 
 // Flush does nothing, because there is no relay.
-func Flush(context.Context, map[string]string) *undelivered.Failure { return nil }
+func Flush(context.Context, map[string]string, func(string)) *undelivered.Failure { return nil }
 
 // AskForRunKey returns no key.
 func AskForRunKey(context.Context) (string, error) { return "", nil }

@@ -39,8 +39,9 @@ func (c Conn) SendFlushResult(failure *undelivered.Failure) {
 }
 
 // Flush blocks until the relay has passed on what was sent to unix sockets and to these addresses, which are by the
-// name of their provider. It returns nil if nothing is lost, and outside a confined job.
-func Flush(ctx context.Context, addresses map[string]string) *undelivered.Failure {
+// name of their provider. It returns nil if nothing is lost, and outside a confined job. It calls onFlush before each
+// provider.
+func Flush(ctx context.Context, addresses map[string]string, onFlush func(provider string)) *undelivered.Failure {
 	c, err := dialRelay()
 	if err != nil {
 		return nil
@@ -51,6 +52,7 @@ func Flush(ctx context.Context, addresses map[string]string) *undelivered.Failur
 		return failure
 	}
 	for provider, address := range addresses {
+		onFlush(provider)
 		if failure := c.flush(FlushAddressRequest+address, provider); failure != nil {
 			failure.Provider = provider // the relay knows only the names of its own run
 			return failure
