@@ -12,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/socketcopy"
 )
 
@@ -32,6 +33,15 @@ type socket struct {
 
 // allowCleanClose lets the kernel deliver the rest after the close.
 func (s *socket) allowCleanClose() { _ = s.tcp.SetLinger(-1) } // it may be closed
+
+func (s *socket) countUnreadByOtherEnd() int64 {
+	other, hasOther := s.RemoteAddr().(*net.TCPAddr)
+	own, hasOwn := s.LocalAddr().(*net.TCPAddr)
+	if !hasOther || !hasOwn {
+		return 0
+	}
+	return jobnet.CountReceiveQueue(other, own)
+}
 
 // relayed is a connection of the job to an address of the sidecar. As a delivery.Source, it counts a byte as
 // delivered when the sidecar's kernel has it.
@@ -61,6 +71,9 @@ func (c *relayed) Measure() delivery.Progress {
 	}
 	isEndWaiting := delivery.HasPeerClosed(c.job) && !peer.IsWriteOver()
 	p := c.meter.Measure()
+	if p.Delivered < p.Sent { // the window of a slow sidecar opens only in large steps, so count what it has read
+		p.Taken -= peer.countUnreadByOtherEnd()
+	}
 	if isEndWaiting { // the sidecar judges a connection that is open at the release differently
 		p.Sent++
 	}

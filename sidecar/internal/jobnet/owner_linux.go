@@ -31,11 +31,12 @@ type sockDiagRequest struct {
 // sockDiagResponse is a netlink message with struct inet_diag_msg.
 type sockDiagResponse struct {
 	unix.NlMsghdr
-	_          uint32 // family, state and timers
-	ID         socketID
-	_          [2]uint32 // expiry and receive queue
-	SendQueue  uint32
-	UID, Inode uint32
+	_            uint32 // family, state and timers
+	ID           socketID
+	_            uint32 // expiry
+	ReceiveQueue uint32
+	SendQueue    uint32
+	UID, Inode   uint32
 }
 
 // FindSocketOwner asks the kernel for the user of the one TCP socket between two addresses. It reports
@@ -48,6 +49,12 @@ func FindSocketOwner(local, remote *net.TCPAddr) (owner SocketOwner, ok bool) {
 func CountSendQueue(local, remote *net.TCPAddr) (bytes int64, ok bool) {
 	found, ok := findSocketByNetlink(local, remote)
 	return int64(found.SendQueue), ok
+}
+
+// CountReceiveQueue returns the bytes that the owner of that socket has yet to read, or 0 if it is not found.
+func CountReceiveQueue(local, remote *net.TCPAddr) int64 {
+	found, _ := findSocketByNetlink(local, remote)
+	return int64(found.ReceiveQueue)
 }
 
 func findSocketByNetlink(local, remote *net.TCPAddr) (found sockDiagResponse, ok bool) {
