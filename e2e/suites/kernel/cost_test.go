@@ -116,7 +116,7 @@ func startMeter(tm *team) *meter {
 }
 
 func (m *meter) takeTurn(v *variant) {
-	m.guest.mustRun("start_job %s measure -- bash /test/measure.sh %s %d %d %d %d",
+	m.guest.mustRun("start_job %s measure --confine -- bash /test/measure.sh %s %d %d %d %d",
 		v.node, hostAddress, m.linePort, writesOfTurn, m.uploadPort, megabytesOfTurn)
 	m.guest.mustRun("await_job measure")
 	v.writes = append(v.writes, writesOfTurn/(<-m.writesTook).Seconds())

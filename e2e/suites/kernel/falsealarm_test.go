@@ -101,7 +101,7 @@ func (tm *team) startSSHSession(job string) io.Writer {
 			}
 		}
 	})
-	tm.guest.mustRun("start_job %s %s -- bash /test/sshsession.sh %s %d", guestNode, job, hostAddress, port)
+	tm.guest.mustRun("start_job %s %s --confine -- bash /test/sshsession.sh %s %d", guestNode, job, hostAddress, port)
 	select {
 	case session := <-sessions:
 		return session

@@ -37,7 +37,7 @@ func newImage(t testing.TB) image {
 	im.kernel = kernels[0]
 	im.addHostPrograms("bash", "busybox", "ip", "setpriv", "timeout")
 	im.addBuiltPrograms("forgeyard", "forgeyard-sidecar", "forgeyard-supervisor")
-	im.addModules("veth.ko", "sch_ingress.ko", "cls_bpf.ko", "inet_diag.ko", "tcp_diag.ko")
+	im.addModules("veth.ko", "sch_ingress.ko", "cls_bpf.ko", "inet_diag.ko", "tcp_diag.ko", "udp_diag.ko")
 	require.NoError(t, os.CopyFS(im.root+"/test", os.DirFS("testdata")))
 	im.writeFile("/test/as-sidecar", []byte(unit.FormatScript(t, unit.Sidecar)))
 	im.copyFile("testdata/init.sh", "/init")

@@ -24,7 +24,7 @@ await_sidecar() { # NODE
 }
 
 start_job() { # NODE JOB RUN_ARGUMENT...
-    "${become_user[@]}" forgeyard run --socket "/nodes/$1/local.sock" --confine --scope "acme/environment:$2" --wait 100s \
+    "${become_user[@]}" forgeyard run --socket "/nodes/$1/local.sock" --scope "acme/environment:$2" --wait 100s \
         "${@:3}" >"/tmp/$2.job.log" 2>&1 &
     runs[$2]=$!
 }
@@ -45,7 +45,7 @@ set_hardware_clock() { # HOURS_AHEAD
 
 cd /home/ci || exit
 chown -R ci:ci /nodes
-install_modules veth inet_diag tcp_diag sch_ingress cls_bpf e1000
+install_modules veth inet_diag tcp_diag udp_diag sch_ingress cls_bpf e1000
 modprobe e1000
 ip link set lo up
 ip link set eth0 up
