@@ -5,9 +5,12 @@ package confine
 import (
 	"fmt"
 	"net"
+	"slices"
+	"sync"
 	"syscall"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
 )
 
@@ -23,6 +26,42 @@ type toolServer struct {
 	jobStart jobStart
 	// explainRefusal gets the reason why a caller is not served.
 	explainRefusal func(error)
+	helpers        *toolHelpers
+}
+
+// toolHelpers has the processes that run tools outside.
+type toolHelpers struct {
+	// mu is held during a start, so a list has each helper that /proc has shown before.
+	mu      sync.Mutex
+	running []observe.Process
+}
+
+func (h *toolHelpers) startHelper(program string, job toolwrap.Job, conn int, user *syscall.Credential) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.forgetEndedLocked()
+	pid, err := toolwrap.StartHelper(program, job, conn, user)
+	if err != nil {
+		return err
+	}
+	helper, _ := observe.Identify(pid) // it may have ended
+	h.running = append(h.running, helper)
+	return nil
+}
+
+func (h *toolHelpers) forgetEndedLocked() {
+	h.running = slices.DeleteFunc(h.running, func(p observe.Process) bool { return p.State() == observe.Gone })
+}
+
+// ListToolHelpers returns the children of this process that run a tool for the job.
+func (n *Network) ListToolHelpers() (pids []int) {
+	n.helpers.mu.Lock()
+	defer n.helpers.mu.Unlock()
+	n.helpers.forgetEndedLocked()
+	for _, helper := range n.helpers.running {
+		pids = append(pids, helper.PID)
+	}
+	return pids
 }
 
 // serveCall serves one connection at toolwrap.Address, and closes it. It does not wait for the helper, because the
@@ -50,7 +89,7 @@ func (s toolServer) serveCall(conn net.Conn) {
 		return // the tool runs inside
 	}
 	// The wrapper reports a helper that has not started.
-	_ = jobnet.WithFD(socket, func(fd int) error { return toolwrap.StartHelper(s.program, job, fd, user) })
+	_ = jobnet.WithFD(socket, func(fd int) error { return s.helpers.startHelper(s.program, job, fd, user) })
 }
 
 func (n *Network) explainToolsInside(reason error) {

@@ -109,6 +109,7 @@ func (h *toolHost) addJob(isConfined bool, ports ...uint16) *toolHost {
 		listJobPorts:   func() []uint16 { return ports },
 		jobStart:       func() (rights.Rights, error) { return rights.Read(job.first.Load().(string)) },
 		explainRefusal: func(error) {},
+		helpers:        &toolHelpers{},
 	}
 	listener := job.listen("unixpacket", toolwrap.Address)
 	go func() {

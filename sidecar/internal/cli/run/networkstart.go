@@ -91,7 +91,8 @@ func (n *jobNetwork) startInOwnNetwork(c command) (*supervise.Group, error) {
 		return nil, err
 	}
 	n.reportNamespaces()
-	return n.prepared.Start(n.own, supervisor, c.args, env, c.inheritedFD, c.options...)
+	options := append(slices.Clone(c.options), func(s *supervise.Spec) { s.ListHelpers = n.own.ListToolHelpers })
+	return n.prepared.Start(n.own, supervisor, c.args, env, c.inheritedFD, options...)
 }
 
 func (n *jobNetwork) buildNetworkConfig(mode control.Mode, c command) confine.Config {

@@ -53,6 +53,9 @@ type Spec struct {
 	PrepareThread func() error
 	// BeforeStart runs on that thread when it is prepared. It may be nil.
 	BeforeStart func()
+	// ListHelpers returns the children that this process has started for a process of the command. That process
+	// passes its signals on to them. It may be nil.
+	ListHelpers func() []int
 }
 
 // Group is a running command with everything that it started.
@@ -71,7 +74,8 @@ type Group struct {
 	// told has the programs that were told to end, by pid.
 	told map[int]string
 	// terminated is true once Terminate was called.
-	terminated bool
+	terminated  bool
+	listHelpers func() []int
 
 	mu sync.Mutex
 	// watcher is the pid of the process that watches over the cgroup.
@@ -106,6 +110,7 @@ func Start(s Spec) (*Group, error) {
 	}
 	g := &Group{inner: s.Inner, reaped: make(chan struct{}, 1), done: make(chan struct{}), exited: make(chan struct{})}
 	g.told = map[int]string{}
+	g.listHelpers = s.ListHelpers
 	if s.Inner {
 		g.interrupts = make(chan os.Signal, 1)
 		signal.Notify(g.interrupts, interruptNotice)

@@ -62,6 +62,8 @@ func supervisor(way string, args []string) int {
 	if way != bySubreaper {
 		s.Watcher = watcher()
 	}
+	var helpers []int
+	s.ListHelpers = func() []int { return helpers }
 	g, err := supervise.Start(s)
 	if err != nil {
 		return complain(err)
@@ -79,6 +81,11 @@ func supervisor(way string, args []string) int {
 		case "terminate":
 			g.Terminate()
 			fmt.Println("told")
+		case "start-helper": // it waits for a line in the file that the command has as its last argument
+			const script = `echo helping; read -r _ <"$0"; echo helped`
+			pid, err := syscall.ForkExec("/bin/sh", []string{"sh", "-c", script, args[len(args)-1]}, &syscall.ProcAttr{Files: []uintptr{0, 1, 2}})
+			complain(err)
+			helpers = append(helpers, pid)
 		case "stop":
 			g.Signal(syscall.SIGSTOP)
 		case "freeze":

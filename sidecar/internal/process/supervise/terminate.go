@@ -39,7 +39,7 @@ func (g *Group) listPIDsWithoutCleanup(toldBefore map[int]string) []int {
 	if len(cleaning) == 0 {
 		return remaining
 	}
-	others := g.listPIDsExcept(cleaning)
+	others := g.listPIDsExceptCleanup(cleaning)
 	return slices.DeleteFunc(remaining, func(pid int) bool {
 		_, wasTold := toldBefore[pid]
 		return !wasTold && !slices.Contains(others, pid)
@@ -60,12 +60,19 @@ func (g *Group) listCleaningPIDs() (pids []int) {
 	return pids
 }
 
-// listPIDsExcept is RemainingPIDs without these processes and their descendants.
-func (g *Group) listPIDsExcept(spared []int) []int {
+// listPIDsExceptCleanup is RemainingPIDs without these processes and their descendants. It also leaves out the
+// helpers, because each may work for one of them.
+func (g *Group) listPIDsExceptCleanup(cleaning []int) []int {
 	g.mu.Lock()
-	spared = slices.Concat(spared, g.earlier, []int{g.watcher})
+	spared := slices.Concat(cleaning, g.earlier, []int{g.watcher})
 	g.mu.Unlock()
-	return observe.ListDescendants(os.Getpid(), spared)
+	pids := observe.ListDescendants(os.Getpid(), spared)
+	if g.listHelpers == nil {
+		return pids
+	}
+	// The helpers are listed second, so none that was found above is missing.
+	others := observe.ListDescendants(os.Getpid(), slices.Concat(spared, g.listHelpers()))
+	return slices.DeleteFunc(pids, func(pid int) bool { return !slices.Contains(others, pid) })
 }
 
 // NoteTold records that the process group of the command gets a signal to end. Processes in other groups
@@ -83,7 +90,7 @@ func (g *Group) NoteTold(sig syscall.Signal) {
 // those that were told, because they may be their cleanup.
 func (g *Group) TerminateUntold() (reachedNew bool) {
 	g.forgetEndedPrograms()
-	untold := g.listPIDsExcept(slices.Collect(maps.Keys(g.told)))
+	untold := g.listPIDsExceptCleanup(slices.Collect(maps.Keys(g.told)))
 	for _, pid := range untold {
 		g.terminateProcess(pid)
 	}

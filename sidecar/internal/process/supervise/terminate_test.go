@@ -74,3 +74,28 @@ func TestTerminate_SparesTheCommandsOfATrap(t *testing.T) {
 		require.Equal(t, "exited 7", s.hear())
 	})
 }
+
+func TestTerminate_SparesTheHelperOfATrap(t *testing.T) {
+	exectest.SkipIfShort(t)
+	bothWays(t, func(t *testing.T, start func(...string) *supervised) {
+		gate := filepath.Join(t.TempDir(), "gate")
+		require.NoError(t, syscall.Mkfifo(gate, 0o600))
+		const script = `trap 'echo cleaning; sleep 1000' TERM; sh -c 'echo started; exec sleep 1000' & wait`
+		s := start("sh", "-c", script, gate)
+		require.Equal(t, "started", s.hear())
+		s.tell("terminate")
+		require.ElementsMatch(t, []string{"told", "cleaning"}, []string{s.hear(), s.hear()})
+		s.tell("start-helper")
+		require.Equal(t, "helping", s.hear())
+
+		s.tell("terminate")
+
+		require.Equal(t, "told", s.hear())
+		open, err := os.OpenFile(gate, os.O_RDWR, 0) // it does not block if the reader is dead
+		require.NoError(t, err)
+		defer open.Close()
+		_, err = open.WriteString("\n")
+		require.NoError(t, err)
+		require.Equal(t, "helped", s.hear())
+	})
+}

@@ -30,19 +30,18 @@ var errNotAllowed = errors.New("this call may not leave the job's network")
 
 // StartHelper starts program to serve the wrapper at the other end of conn. user is nil for the caller's own. The
 // caller must close conn, and must reap the process as it reaps all its children.
-func StartHelper(program string, job Job, conn int, user *syscall.Credential) error {
+func StartHelper(program string, job Job, conn int, user *syscall.Credential) (pid int, err error) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer null.Close()
-	_, err = syscall.ForkExec(program, append([]string{helperName}, job.formatWords()...), &syscall.ProcAttr{
+	return syscall.ForkExec(program, append([]string{helperName}, job.formatWords()...), &syscall.ProcAttr{
 		Dir:   "/",
 		Env:   slices.DeleteFunc(os.Environ(), func(variable string) bool { return !selectsCode(variable) }),
 		Files: []uintptr{null.Fd(), null.Fd(), null.Fd(), uintptr(conn)},
 		Sys:   &syscall.SysProcAttr{Setsid: true, Credential: user},
 	})
-	return err
 }
 
 // selectsCode reports whether a variable decides which programs or libraries run. Outside the fence, these have
