@@ -124,9 +124,6 @@ type ProviderConfig struct {
 	Leader *leader.Settings `config:"leader"` // fence a Kubernetes controller by its Lease. It needs `profile: kubernetes`
 }
 
-// defaultGrace outlasts a usual failover of Postgres.
-const defaultGrace = 2 * time.Minute
-
 // DefaultConfig holds the defaults of DESIGN 4.
 func DefaultConfig() Config {
 	b := lease.DefaultBudget()
@@ -137,7 +134,7 @@ func DefaultConfig() Config {
 			UncertainAfter: b.UncertainAfter,
 			KillGrace:      b.KillGrace,
 			Margin:         b.Margin,
-			Grace:          defaultGrace,
+			Grace:          lease.DefaultGrace,
 		},
 		SettleTimeout: 30 * time.Second,
 		Proxy:         ProxyConfig{Listen: "127.0.0.1:0", CallLimit: 15 * time.Minute, BodyLimit: 1 << 30},

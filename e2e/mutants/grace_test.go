@@ -25,7 +25,7 @@ func graceGuards() []mutant {
 func gatedGuards() []mutant {
 	const (
 		suspension = "sidecar/node/suspension.go"
-		gateFile   = "sidecar/gate/gate.go"
+		held       = "sidecar/ownership/heldconnection.go"
 		waiting    = "sidecar/internal/egress/proxy/mutate.go"
 	)
 	const wrap, command = "sidecar/internal/cli/wrap/", "./sidecar/cmd/forgeyard"
@@ -42,15 +42,37 @@ func gatedGuards() []mutant {
 		{"a watcher that has not asked sees no grace", "sidecar/internal/localapi/service.go", "if !r.GetGrace() {", "if false {", "./sidecar/internal/localapi -run=TestWatch_ShowsTheGrace"},
 		{"a write waits only with a grace", "sidecar/gate/refusal.go", "t.GraceUntil != 0 || ", "true || ", gate + " -run=TestAdmitOrDefer"},
 		{"a waiting write ends with its caller", waiting, "final == nil && hasCallerLeft(r)", "false", proxy + " -run=TestWaitingWrite_NeverLeavesAfterAClose"},
-		{"a response is kept only under reconcile", gateFile, "p.Term().OnUncleanEnd == lease.ReconcileAfter", "p.Term().OnUncleanEnd != lease.CleanAfter", storyBreaks("grace-cuts-response-under-free", "I5")},
+		{"a response is not kept under free", held, "t.OnUncleanEnd == lease.ReconcileAfter ||", "t.OnUncleanEnd != lease.CleanAfter ||", storyBreaks("grace-cuts-response-under-free", "I5")},
 		{"a claim names the policy", "authority/internal/coordinator/nodes/lease.go", "p.namesPolicy = true", "", story("grace-keeps-response-after-a-claim")},
 		{"a connection with unacknowledged bytes is cut", "sidecar/internal/egress/deadlineguard.go", "if t.socket != nil && HasUnackedBytes(t.socket) {", "if false {", "./sidecar/internal/egress -run=TestKeepsResponse"},
 		{"a connection in the middle of a write is cut", "sidecar/internal/egress/deadlineguard.go", "if t.isWriting || !lease", "if !lease", "./sidecar/internal/egress -run=TestKeepsResponse"},
 		{"a connection is cut where a successor can start", "sidecar/internal/egress/deadlineguard.go", "if t.hasSent && !t.permit.isHeldThroughOutage() {", "if false {", "./sidecar/internal/egress/forward -run=TestOutage_Cuts"},
-		{"one lease under clean cuts a connection", "sidecar/internal/egress/outagepolicy.go", " && !slices.ContainsFunc(leases, needsCut)", " || needsCut == nil", "./sidecar/internal/egress/forward -run=TestOutage_JudgesAConnection"},
+		{"one lease without a policy cuts a connection", held, " && !slices.ContainsFunc(leases, needsCut)", " || needsCut == nil", "./sidecar/internal/egress/forward -run=TestOutage_JudgesAConnection"},
 		{"no byte leaves while a lease is uncertain", "sidecar/internal/egress/deadlineguard.go", "if i < 0 {", "if true {", "./sidecar/internal/egress/forward -run=TestOutage_HoldsBack"},
 		{"an effect pauses only with its own command", "sidecar/internal/egress/declared/declared.go", " && a.PartOf == life.Permit.Term().PausedCommand", "", declared + " -run=TestEffect_Outlasts"},
 	}
+}
+
+// consoleGuards hold a connection under the policy clean, and keep its reset waiting (DESIGN 4.9).
+func consoleGuards() []mutant {
+	const held, rule, guard = "sidecar/ownership/heldconnection.go", "shared/lease/heldconnection.go", "sidecar/internal/egress/deadlineguard.go"
+	const watchdog = "./sidecar/internal/egress -run=TestHeldConnection"
+	return []mutant{
+		{"a connection is held under clean", held, " || t.OnUncleanEnd == lease.CleanAfter", "", story("console-outlasts-an-outage")},
+		{"a frozen sidecar has a time to end it", held, "return max(t.Deadline, t.GraceUntil)", "return 0", storyBreaks("console-ends-with-a-frozen-sidecar", "I5")},
+		{"the kill timer is armed for the grace", guard, "		t.armWatchdogForGraceLocked()", "		t.disarmWatchdogLocked()", watchdog},
+		{"a write arms the kill timer for the deadline again", guard, "(t.unwatch == nil || t.isHeld)", "t.unwatch == nil", watchdog},
+		{"a reset waits after a force release", "shared/lease/settle.go", "wait := f.EndDelay(p, l, s)", "wait := f.scopeLockDelay(p)", storyBreaks("console-delays-the-reset-after-a-force-release", "I5")},
+		{"a reset waits after a revocation", rule, " || s.End == SessionRevoked", "", storyBreaks("console-delays-the-reset-after-a-revocation", "I5")},
+		{"a reset waits for a slow clock", "shared/lease/grace.go", "s.Grace + s.Grace/5", "s.Grace", storyBreaks("console-delays-the-reset-for-a-slow-clock", "I5")},
+		{"a reset waits after a data loss", rule, "return f.dataLossWaitLeft(0, delay)", "return 0", storyBreaks("console-delays-the-reset-after-a-data-loss", "I5")},
+		{"a reset waits after a takeover", rule, "d == nil || d.Last.Action != domain.TakenOver", "d == nil || d.Last.Action == domain.TakenOver", storyBreaks("console-delays-the-reset-after-a-takeover", "I5")},
+		{"a reset ends no neighbour in its grace", "shared/lease/grace.go", " && p.heldConnectionTime(l, s) == 0", "", story("console-of-a-pool-outlasts-the-reset-of-a-neighbour")},
+	}
+}
+
+func TestEveryMutantOfConsolesIsKilled(t *testing.T) {
+	build(t, consoleGuards()).killAll(t, consoleGuards())
 }
 
 func TestEveryMutantOfGatedHoldsIsKilled(t *testing.T) {

@@ -60,6 +60,7 @@ func everyMutant() []mutant {
 		keptFailureGuards(),
 		proofGuards(),
 		copyGuards(),
+		consoleGuards(),
 	)
 }
 

@@ -60,7 +60,7 @@ func markUnknownIfOwnerLost(f lease.Facts, c Case) (Change, Record) {
 // that a step of the store's clock does not shorten it.
 func isOwnerLost(f lease.Facts, owner lease.Session) bool {
 	if owner.End == lease.SessionOpen {
-		owner.LockDelay = max(owner.LockDelay, f.LockDelay) + owner.Grace + owner.Grace/5
+		owner.LockDelay = max(owner.LockDelay, f.LockDelay) + owner.LongestGrace()
 	}
 	return f.Silent(owner)
 }

@@ -73,6 +73,9 @@ func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) *Answer {
 		if refused := f.checkMayRetryReset(c); refused != nil {
 			return refused
 		}
+		if refused := f.checkNoUnrecordedConnection(p, c.Scope, c.Sessions[r.Session]); refused != nil {
+			return refused
+		}
 	}
 	keep, isKept := c.findKeepFor(r)
 	if refused := f.checkDomainAllowsGrant(c, r, isKept); refused != nil {
@@ -240,7 +243,15 @@ func (f Facts) busyAnswer(p Policy, c Case) Answer {
 // retryAfterHint returns the time after which l may expire. It only paces retries: a live session
 // is usually renewed before then.
 func (f Facts) retryAfterHint(p Policy, l Lease, s Session) time.Duration {
-	wait := f.scopeLockDelay(p)
+	return f.timeUntilExpiry(l, s, f.scopeLockDelay(p))
+}
+
+// timeUntilEnd is retryAfterHint with the time for which a reset waits.
+func (f Facts) timeUntilEnd(p Policy, l Lease, s Session) time.Duration {
+	return f.timeUntilExpiry(l, s, f.scopeLockDelay(p)+p.heldConnectionTime(l, s))
+}
+
+func (f Facts) timeUntilExpiry(l Lease, s Session, wait time.Duration) time.Duration {
 	until := s.ExpiresAt
 	if l.State == Draining && !l.hasSurvivors() {
 		until = l.DrainUntil

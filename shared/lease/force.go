@@ -146,7 +146,7 @@ func (f Facts) forceReleaseDrainingLease(p Policy, c Case, l Lease, s Session, r
 			Lease:      &l,
 			Epoch:      c.Scope.Epoch,
 			Holder:     f.Summarize(l, s),
-			RetryAfter: f.retryAfterHint(p, l, s),
+			RetryAfter: f.timeUntilEnd(p, l, s),
 		}
 	}
 	ch, a, ok := f.raiseEpochForForce(p, c.Scope, l, r)
@@ -158,7 +158,7 @@ func (f Facts) forceReleaseDrainingLease(p Policy, c Case, l Lease, s Session, r
 }
 
 func (f Facts) drainingAnswer(p Policy, l Lease, s Session, e epoch.Epoch) Answer {
-	return Answer{Code: IsDraining, Lease: &l, Epoch: e, Holder: f.Summarize(l, s), RetryAfter: f.retryAfterHint(p, l, s)}
+	return Answer{Code: IsDraining, Lease: &l, Epoch: e, Holder: f.Summarize(l, s), RetryAfter: f.timeUntilEnd(p, l, s)}
 }
 
 func (f Facts) forceReleaseWithoutHolder(c Case, r ForceReleaseRequest) (Change, Answer) {

@@ -19,7 +19,7 @@ func (f Facts) ForecastEnd(p Policy, l Lease, s Session) time.Time {
 	case s.ID == "" || s.End == SessionClosed:
 		return f.Now
 	}
-	delay := max(f.scopeLockDelay(p), s.LockDelay)
+	delay := f.EndDelay(p, l, s)
 	silentAt := s.ExpiresAt.Add(delay)
 	if l.State == Draining && !l.hasSurvivors() {
 		return l.DrainUntil.Add(delay)

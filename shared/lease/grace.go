@@ -10,10 +10,16 @@ import (
 // MaxGrace is the longest grace of a session.
 const MaxGrace = time.Hour
 
+// DefaultGrace is that of a sidecar as installed. It outlasts a usual failover of Postgres.
+const DefaultGrace = 2 * time.Minute
+
+// LongestGrace returns how long the grace of s can last by the store's clock, if the node's clock is slow.
+func (s Session) LongestGrace() time.Duration { return s.Grace + s.Grace/5 }
+
 func (r RegisterRequest) boundedGrace() time.Duration { return min(max(r.Grace, 0), MaxGrace) }
 
 // isWithinGrace reports whether the node of s may still have suspended holds (DESIGN 4.9). An expiry
-// pause does not prolong the grace, and no safety depends on it.
+// pause does not prolong this time, and no safety depends on it.
 func (f Facts) isWithinGrace(s Session) bool {
 	if s.Grace <= 0 || s.End != SessionOpen {
 		return false
@@ -31,11 +37,16 @@ func (f Facts) IsInGrace(p Policy, l Lease, s Session) bool {
 func (l Lease) isLiveWork() bool { return l.State == Live && l.Purpose == Work }
 
 // GraceLeft returns the time until the grace of l, a lease of s, is over. It is zero if l has no grace.
-func (f Facts) GraceLeft(l Lease, s Session) time.Duration {
-	if !l.isLiveWork() || !f.isWithinGrace(s) {
+func (f Facts) GraceLeft(p Policy, l Lease, s Session) time.Duration {
+	switch {
+	case !l.isLiveWork():
 		return 0
+	case p.heldConnectionTime(l, s) > 0:
+		return f.timeUntilEnd(p, l, s)
+	case f.isWithinGrace(s):
+		return f.graceEnd(s).Sub(f.Now)
 	}
-	return f.graceEnd(s).Sub(f.Now)
+	return 0
 }
 
 func (f Facts) graceEnd(s Session) time.Time { return s.ExpiresAt.Add(f.sessionLockDelay(s) + s.Grace) }
@@ -48,7 +59,10 @@ func (f Facts) expireLeasesForGrant(p Policy, c Case, r AcquireRequest) Change {
 		// Ending a lease would block the scope, and the check would then be granted as a reset.
 		return Change{}
 	}
-	inGrace := func(l Lease) bool { return f.IsInGrace(p, l, c.Sessions[l.Session]) }
+	inGrace := func(l Lease) bool {
+		s := c.Sessions[l.Session]
+		return f.IsInGrace(p, l, s) && p.heldConnectionTime(l, s) == 0
+	}
 	if !slices.ContainsFunc(c.Leases, inGrace) {
 		return Change{}
 	}

@@ -244,7 +244,7 @@ func Revoke(f Facts, open *Session, r RevokeRequest) (Change, Answer) {
 // lease only begins to drain.
 func (f Facts) endLeaseOfRevokedSession(p Policy, c Case, l Lease, s Session) Change {
 	const detail = "its node was revoked"
-	if f.isSessionSilent(s, f.scopeLockDelay(p)) {
+	if f.isSessionSilent(s, f.EndDelay(p, l, s)) {
 		return f.endLease(p, c, l, s, Revoked, endDetails{by: Authority, detail: detail})
 	}
 	return f.startDrain(l, s, Revoked, Authority, detail)

@@ -39,7 +39,7 @@ func (f Facts) settleLease(p Policy, c Case, l Lease, s Session) Change {
 			return f.endLeaseOfRevokedSession(p, c, l, s)
 		}
 		// A holder that was frozen, cut off or killed loses its lease here, and only when it can no longer act.
-		if f.isSessionSilent(s, f.scopeLockDelay(p)) && !f.IsInGrace(p, l, s) {
+		if f.isSessionSilent(s, f.EndDelay(p, l, s)) && !f.IsInGrace(p, l, s) {
 			return f.expireLease(p, c, l, s)
 		}
 		if f.hasSupersedeTimedOut(p, l, s) {
@@ -117,7 +117,7 @@ func (f Facts) hasDrained(p Policy, l Lease, s Session) bool {
 func (l Lease) isDrainAppliedBy(s Session) bool { return !s.Applied.Before(l.DrainVersion) }
 
 func (f Facts) hasDrainTimePassed(p Policy, l Lease, s Session) bool {
-	wait := max(f.scopeLockDelay(p), s.LockDelay)
+	wait := f.EndDelay(p, l, s)
 	return f.isSessionPauseOver(s, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)
 }
 

@@ -15,7 +15,7 @@ import (
 // paused itself, at the hard deadline.
 const pauseReportTimeout = 2 * time.Second
 
-// policyRefreshInterval is how long a connected node relies on the policy reconcile without a new set. A
+// policyRefreshInterval is how long a connected node relies on a policy that holds connections. A
 // reload of the policies changes no set version.
 const policyRefreshInterval = 5 * time.Minute
 
@@ -103,7 +103,7 @@ func (n *suspension) onWorkChanged(h *hold) {
 
 // notePolicy records the policy that the authority has named for the lease of h.
 func (n *suspension) notePolicy(h *hold, policy lease.OnUncleanEnd) {
-	if n.cfg.Grace > 0 && policy == lease.ReconcileAfter {
+	if n.cfg.Grace > 0 && ownership.AllowsHeldConnection(ownership.Term{OnUncleanEnd: policy}) {
 		n.timers.set(h, refreshPolicy, n.fromNow(policyRefreshInterval))
 	}
 	if h.term.OnUncleanEnd != policy {

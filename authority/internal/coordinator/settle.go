@@ -105,6 +105,10 @@ func (c *Core) EndSession(ctx context.Context, r lease.RevokeRequest) (Parting, 
 		if l.State == lease.Draining { // since an earlier decision
 			out.SilentIn = max(out.SilentIn, l.DrainUntil.Add(c.cfg.LockDelay).Sub(now))
 		}
+		if s := a.Session; s != nil && s.ID == l.Session { // a reset waits for its grace
+			end := c.Facts(now).ForecastEnd(c.cfg.Policies.Find(l.Scope).Policy, l, *s)
+			out.SilentIn = max(out.SilentIn, end.Sub(now))
+		}
 	}
 	return out, nil
 }

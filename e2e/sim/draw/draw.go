@@ -92,6 +92,7 @@ func (a *generator) drawAuthorityFeatures() {
 	a.drawFeature("remote commands", 50, a.useRemoteCommands)
 	a.drawFeature("stopped steps", 50, a.stopSteps)
 	a.drawFeature("idle jobs", 50, a.useIdleJobs)
+	a.drawFeature("consoles", 40, a.holdConsoles)
 	a.completeInventory()
 }
 

@@ -128,6 +128,24 @@ func (g *Grant) IsInvalid() bool { return g.Replaced() || g.isUndone() }
 
 func (g *Grant) isUndone() bool { return g.undone || g.delegation != nil && g.delegation.undone }
 
+// MayLeaveConnection reports whether a silent connection of g may stay open beside its successors. Under reconcile
+// somebody has checked the provider. Under clean no reset may have begun, and I6 judges a job that follows without one.
+func (g *Grant) MayLeaveConnection() bool {
+	if g.ledger.policy.OnUncleanEnd != lease.CleanAfter {
+		return g.IsReconciled()
+	}
+	return g.isExcused() || !g.isFollowedByReset()
+}
+
+func (g *Grant) isFollowedByReset() bool {
+	for next := g.findSuccessor(); next != nil; next = next.findSuccessor() {
+		if next.lease.Purpose == lease.Clean && next.lease.Session != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // Acts judges I5 and I11: nothing acts under a lease that is invalid.
 func (j *Judge) Acts(g *Grant, who, how string) {
 	g.acted = true

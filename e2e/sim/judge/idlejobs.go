@@ -35,7 +35,8 @@ func (g *Grant) NoteConfinedKill(command string) {
 func (j *Judge) checkIdleJob(g *Grant) {
 	l := g.lease
 	hasItsFiles := g.lost&(Cache|Journal) == 0 && !j.clonedNodes[l.Node]
-	if !g.remote.isIdle || !hasItsFiles || l.State != lease.Ended || !l.Accounted {
+	isReported := l.State == lease.Ended && l.Accounted
+	if !g.remote.isIdle || !hasItsFiles || !isReported {
 		return
 	}
 	if l.Unknown > 0 || l.IsOnlyInterrupted() {

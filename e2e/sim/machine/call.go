@@ -6,6 +6,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -130,7 +131,8 @@ func (c *call) cutWithHold() {
 	stopAtLoss := c.gate.OnLoss(c.permit.Key(), func() { c.end(effect.Unknown) })
 	var onSuspension, stopAtSuspension func()
 	onSuspension = func() {
-		if c.agenda.Now() < c.sentAt || !c.permit.KeepsResponse() {
+		mayBeHeld := c.permit.IsInGrace() && ownership.AllowsHeldConnection(c.permit.Term())
+		if c.agenda.Now() < c.sentAt || !mayBeHeld {
 			c.end(effect.Unknown)
 			return
 		}
@@ -142,6 +144,14 @@ func (c *call) cutWithHold() {
 		stopAtLoss()
 		stopAtSuspension()
 	}
+}
+
+// killDeadline returns the time after which the kernel kills a paused sidecar for this call, or zero.
+func (c *call) killDeadline() boottime.Instant {
+	if c.isKept {
+		return c.permit.Term().HeldUntil()
+	}
+	return c.permit.Term().Deadline
 }
 
 // isSending reports whether bytes of the call still leave. The kernel sends until the connection is cut.

@@ -17,15 +17,16 @@ const commandDies = 400 * time.Millisecond
 
 // command is work that no proxy sees.
 type command struct {
-	stream        *stream        // that it was started with; nil: it has not started
-	under         []*judge.Grant // while it runs
-	names         []string       // of its effects: the ids of those leases
-	remote        *remoteCommand // nil: it runs on the machine of its sidecar
-	limit         boottime.Instant
-	limitBudget   lease.Budget // of the process whose heartbeat has given the limit
-	startedAt     time.Duration
-	isTerminating bool // it has got TERM
-	forgotten     bool // its sidecar has lost the record of its hold
+	stream           *stream        // that it was started with; nil: it has not started
+	under            []*judge.Grant // while it runs
+	names            []string       // of its effects: the ids of those leases
+	remote           *remoteCommand // nil: it runs on the machine of its sidecar
+	limit            boottime.Instant
+	limitBudget      lease.Budget // of the process whose heartbeat has given the limit
+	startedAt        time.Duration
+	isTerminating    bool // it has got TERM
+	hasStoredRelease bool // its run has left the release for the next sidecar
+	forgotten        bool // its sidecar has lost the record of its hold
 }
 
 // announceCommand names the work to the sidecar, and starts the command when that is stored.
@@ -104,7 +105,9 @@ func (j *Job) terminateCommand() bool {
 
 // killCommand calls gone when nothing of the command is left.
 func (j *Job) killCommand(gone func()) {
-	j.noteDoubt() // its run sends no release, and a daemon of the machine may still work for it
+	if !j.command.hasStoredRelease {
+		j.noteDoubt() // its run sends no release, and a daemon of the machine may still work for it
+	}
 	if j.command.under == nil {
 		gone()
 		return

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -203,15 +204,17 @@ func (p *process) freeze(d time.Duration) {
 	p.StandStill(d)
 	p.pausedUntil = max(p.pausedUntil, p.agenda.Now()+d)
 	for _, c := range p.calls {
-		p.armWatchdog(c.permit.Key())
+		if deadline := c.killDeadline(); deadline != 0 {
+			p.armWatchdog(deadline)
+		}
 	}
 	for _, r := range p.resets {
-		p.armWatchdog(r.key)
+		p.armWatchdog(p.gate.Term(r.key).Deadline)
 	}
 }
 
-// armWatchdog lets the kernel kill the process if it is paused past the deadline of a hold (DESIGN 6.7).
-func (p *process) armWatchdog(key ownership.Key) {
+// armWatchdog lets the kernel kill the process if it is paused past a deadline (DESIGN 6.7).
+func (p *process) armWatchdog(deadline boottime.Instant) {
 	since := p.last
 	timer := &alarm{
 		clocks: &p.clocks,
@@ -222,7 +225,7 @@ func (p *process) armWatchdog(key ownership.Key) {
 			}
 		},
 	}
-	timer.set(p.gate.Term(key).Deadline.Add((p.budget.Margin + p.budget.LockDelay) / 2))
+	timer.set(deadline.Add((p.budget.Margin + p.budget.LockDelay) / 2))
 }
 
 // compareClocks is what the kernel's notice of a set clock causes.

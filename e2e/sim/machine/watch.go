@@ -58,7 +58,7 @@ func (w *watch) checkSilent() {
 		case !c.grant.IsInvalid():
 		case c.isSending():
 			w.judge.Acts(c.grant, c.job.plan.Job, "sends a call")
-		case c.isConnected() && !c.grant.IsReconciled(): // else somebody has checked the provider
+		case c.isConnected() && !c.grant.MayLeaveConnection():
 			w.judge.Acts(c.grant, c.job.plan.Job, "keeps a provider working")
 		}
 	}

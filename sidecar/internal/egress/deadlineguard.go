@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // DeadlineGuard ends connections to providers together with their hold.
@@ -45,6 +46,7 @@ type GuardedConn struct {
 	isEnded     bool   // no write waits or begins any more
 	stopWaiting func() // ends the present AwaitCertainty; or nil
 	unwatch     func() // nil while the watchdog is disarmed
+	isHeld      bool   // the watchdog is armed for the end of the grace, and not for the hard deadline
 	stopPolling func() // ends the polls of UnwatchWhenAcked; or nil
 }
 
@@ -106,7 +108,7 @@ func (t *GuardedConn) BeginWrite(socket syscall.Conn) {
 	if paced, ok := socket.(*PacedSocket); ok {
 		paced.guard.Store(t)
 	}
-	if t.unwatch == nil && !t.isEnded {
+	if (t.unwatch == nil || t.isHeld) && !t.isEnded {
 		t.armWatchdogLocked()
 	}
 }
@@ -144,7 +146,7 @@ func (t *GuardedConn) hasEnded() bool {
 }
 
 // MayOutlast reports whether the connection stays open while a lease is suspended. No byte can leave then, not even
-// if this process is paused, so it disarms the watchdog.
+// if this process is paused. So the watchdog only has to end the connection before a reset.
 func (t *GuardedConn) MayOutlast(lease gate.Permit) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -157,7 +159,12 @@ func (t *GuardedConn) MayOutlast(lease gate.Permit) bool {
 	if t.socket != nil && HasUnackedBytes(t.socket) {
 		return false
 	}
-	t.disarmWatchdogLocked()
+	switch {
+	case !t.hasSent || t.isEnded:
+		t.disarmWatchdogLocked()
+	case !t.isHeld:
+		t.armWatchdogForGraceLocked()
+	}
 	return true
 }
 
@@ -165,9 +172,26 @@ func (t *GuardedConn) MayOutlast(lease gate.Permit) bool {
 func (t *GuardedConn) WasCut() bool { return t.wasCut.Load() }
 
 func (t *GuardedConn) armWatchdogLocked() {
-	t.unwatch = t.permit.WatchLeases(func(lease gate.Permit) func() {
+	t.replaceWatchLocked(func(lease gate.Permit) func() {
 		return t.guard.Watchdog.Watch(lease.Key(), func() boottime.Instant { return lease.Term().Deadline })
 	})
+}
+
+// graceOfHold names the end of a hold's grace for the watchdog.
+type graceOfHold struct{ key ownership.Key }
+
+func (t *GuardedConn) armWatchdogForGraceLocked() {
+	t.replaceWatchLocked(func(lease gate.Permit) func() {
+		return t.guard.Watchdog.Watch(graceOfHold{lease.Key()}, func() boottime.Instant { return lease.Term().HeldUntil() })
+	})
+	t.isHeld = true
+}
+
+// replaceWatchLocked begins the new watch first, so that the connection is never without one.
+func (t *GuardedConn) replaceWatchLocked(watch func(gate.Permit) (stop func())) {
+	unwatch := t.permit.WatchLeases(watch)
+	t.disarmWatchdogLocked()
+	t.unwatch = unwatch
 }
 
 func (t *GuardedConn) disarmWatchdog() {
@@ -181,6 +205,7 @@ func (t *GuardedConn) disarmWatchdogLocked() {
 		t.unwatch()
 		t.unwatch = nil
 	}
+	t.isHeld = false
 }
 
 // firstAckPollInterval is the first pause of UnwatchWhenAcked. Most short calls have ended by then.

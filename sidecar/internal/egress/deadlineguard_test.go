@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
@@ -53,4 +55,35 @@ func TestKeepsResponse_OnlyWhenTheProviderHasAcknowledgedTheRequest(t *testing.T
 	_, err = io.CopyN(io.Discard, provider, written)
 	require.NoError(t, err)
 	require.Eventually(t, keepsResponse, time.Minute, 10*time.Millisecond)
+}
+
+func TestHeldConnection_ArmsTheKillTimerForTheGraceOnlyUnderClean(t *testing.T) {
+	t.Parallel()
+	for _, policy := range []lease.OnUncleanEnd{lease.CleanAfter, lease.ReconcileAfter} {
+		t.Run(string(policy), func(t *testing.T) {
+			timer, err := watchdog.New(watchdog.Config{Clock: clock.System(), Log: zap.NewNop(), Grace: time.Hour})
+			require.NoError(t, err)
+			g, key := hold(t)
+			term := g.Term(key)
+			term.GraceUntil = term.Deadline.Add(time.Hour)
+			term.OnUncleanEnd = policy
+			g.Publish(node.Entry{Term: term})
+			permit := admit(t, g, key)
+			guarded := egress.DeadlineGuard{Gate: g, Clock: clock.System(), Watchdog: timer}.Guard(t.Context(), permit, func() {})
+			guarded.MarkSent()
+			require.Equal(t, term.Deadline, timer.FirstDeadline())
+
+			require.True(t, guarded.MayOutlast(permit.Leases()[0]))
+			if policy == lease.CleanAfter {
+				require.Equal(t, term.GraceUntil, timer.FirstDeadline())
+			} else {
+				require.Zero(t, timer.FirstDeadline())
+			}
+
+			guarded.MarkSent()
+			require.Equal(t, term.Deadline, timer.FirstDeadline(), "the next write")
+			guarded.Release()
+			require.Zero(t, timer.FirstDeadline())
+		})
+	}
 }

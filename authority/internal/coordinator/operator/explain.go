@@ -227,7 +227,7 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	x.Holder, x.HeldUntil = f.Summarize(l, s), l.MaxUntil
 	x.PlannedEnd = l.PlannedEnd()
 	x.EndsIn = max(f.ForecastEnd(x.Policy, l, s).Sub(f.Now), 0)
-	x.GraceLeft = f.GraceLeft(l, s)
+	x.GraceLeft = f.GraceLeft(x.Policy, l, s)
 	if l.Session == "" {
 		return // an operator's claim or a keep has no sidecar that knows more
 	}

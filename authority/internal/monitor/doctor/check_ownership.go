@@ -161,7 +161,7 @@ func unsweptLeaseReason(f *facts, l lease.Lease) string {
 		}
 	case !known:
 		return "its session does not exist"
-	case f.isSweepOverdue(s.ExpiresAt) && f.isSweepOverdue(s.ExpiresAt.Add(max(f.grace, s.LockDelay+s.Grace, f.policy(l.Scope).LockDelay))):
+	case f.isSweepOverdue(s.ExpiresAt) && f.isSweepOverdue(s.ExpiresAt.Add(max(f.grace, s.LockDelay+s.Grace, f.rules.EndDelay(f.policy(l.Scope), l, s)))):
 		return "its session expired " + formatDuration(f.Now.Sub(s.ExpiresAt)) + " ago"
 	}
 	return ""

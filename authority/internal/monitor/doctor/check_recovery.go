@@ -70,9 +70,6 @@ func addAwaitedNodeFindings(f *facts, v *verdict) {
 // usualFailover is Patroni's default ttl of 30 s, and time for the promotion and the next heartbeat.
 const usualFailover = 45 * time.Second
 
-// installedGrace is the default of session.grace.
-const installedGrace = 2 * time.Minute
-
 // FailoverSettings are the settings of a replica that decide what a failover of Postgres costs.
 type FailoverSettings struct {
 	Lossless bool // store.failover: lossless
@@ -105,7 +102,7 @@ func checkFailover(f *facts) verdict {
 	}
 	if impatient > 0 {
 		v.addFinding(Warning, "On %s, session.ttl and session.grace add up to less than %s, so a usual failover ends their jobs.", formatCount(impatient, "node"), formatDuration(usualFailover)).
-			setAdvice("Set session.grace to 2m in the configuration of each sidecar, then restart it. Raw connections need a longer session.ttl instead.", "systemctl restart forgeyard-sidecar")
+			setAdvice("Set session.grace to 2m in the configuration of each sidecar, then restart it.", "systemctl restart forgeyard-sidecar")
 	}
 	return v
 }
@@ -130,12 +127,12 @@ func describeFailover(f *facts) string {
 
 func describeOutlastedOutage(f *facts) string {
 	deadline := lease.DefaultBudget().HardDeadline()
-	longest := deadline + installedGrace
+	longest := deadline + lease.DefaultGrace
 	if !f.failover.Lossless {
 		longest = min(longest, maxRecoverable(f))
 	}
 	return fmt.Sprintf("With sidecars as installed, run, acquire, leaders and holds that ask for the grace outlast a failover of %s. "+
-		"Other holds, raw connections, streams and uploads end after %s, unless session.ttl is longer.", longest.Round(time.Second), deadline)
+		"Other holds, and connections under the policy free, end after %s, unless session.ttl is longer.", longest.Round(time.Second), deadline)
 }
 
 func waitsForStandby(d store.Database) bool {

@@ -26,7 +26,7 @@ func (s *fleetSurvey) addNode(t *testing.T, name string, renewedAgo time.Duratio
 		Node:      name,
 		Tenants:   []string{"acme"},
 		TTL:       ttl,
-		Grace:     installedGrace,
+		Grace:     lease.DefaultGrace,
 		ExpiresAt: s.Now.Add(ttl - renewedAgo),
 	})
 	for i := range leases {

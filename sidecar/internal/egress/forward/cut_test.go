@@ -7,13 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // The gate refuses nothing here, because the hold resumes. Only the connection's guard knows of the cut.
 func TestJobSuccess_SettlesNothingThatAnOutageHasCut(t *testing.T) {
 	t.Parallel()
-	o := setupOutage(t, lease.CleanAfter)
+	o := setupOutage(t, "")
 	job, _ := o.openSession()
 	o.holdBack(job, "commit")
 	o.suspend()
@@ -27,7 +26,7 @@ func TestJobSuccess_SettlesNothingThatAnOutageHasCut(t *testing.T) {
 // The hold has resumed before the connection notices its cut. So no refusal of the gate tells of it.
 func TestJobSuccess_SettlesNoIdleConnectionThatAnOutageHasCut(t *testing.T) {
 	t.Parallel()
-	o := setupOutage(t, lease.CleanAfter)
+	o := setupOutage(t, "")
 	job, provider := o.openSession()
 	require.NoError(t, job.CloseWrite())
 	_, err := io.ReadAll(provider) // the end shows that no write is under way, whose cut would count as a drop

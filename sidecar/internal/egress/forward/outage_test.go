@@ -112,7 +112,7 @@ func TestOutage_DeliversNoHeldByteAfterALoss(t *testing.T) {
 
 func TestOutage_CutsAConnectionWhereASuccessorCanStart(t *testing.T) {
 	t.Parallel()
-	for _, policy := range []lease.OnUncleanEnd{lease.FreeAfter, lease.CleanAfter, ""} {
+	for _, policy := range []lease.OnUncleanEnd{lease.FreeAfter, ""} {
 		o := setupOutage(t, policy)
 		job, provider := o.openSession()
 		o.holdBack(job, "stale")
@@ -130,7 +130,9 @@ func TestOutage_JudgesAConnectionByAllItsLeases(t *testing.T) {
 	}{
 		"reconcile and free":    {first: lease.ReconcileAfter, second: lease.FreeAfter, isHeld: true},
 		"free and reconcile":    {first: lease.FreeAfter, second: lease.ReconcileAfter, isHeld: true},
-		"reconcile and clean":   {first: lease.ReconcileAfter, second: lease.CleanAfter},
+		"reconcile and clean":   {first: lease.ReconcileAfter, second: lease.CleanAfter, isHeld: true},
+		"clean and free":        {first: lease.CleanAfter, second: lease.FreeAfter, isHeld: true},
+		"clean and unknown":     {first: lease.CleanAfter},
 		"reconcile and unknown": {first: lease.ReconcileAfter},
 		"free and free":         {first: lease.FreeAfter, second: lease.FreeAfter},
 	} {

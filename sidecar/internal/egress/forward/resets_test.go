@@ -49,11 +49,20 @@ func TestReset_WaitsForTheResponseToAJobThatHasGone(t *testing.T) {
 		write(t, provider, piece)
 		delivery.AwaitAcked(t.Context(), clock.System(), provider)
 	}
+	awaitOtherTraffic(t)
 	require.False(t, egress.HasEnded(provider))
 	write(t, provider, "\n")
 
 	require.Eventually(t, func() bool { return egress.HasEnded(provider) }, patience, time.Millisecond)
 	require.Equal(t, effect.Succeeded, b.only().State)
+}
+
+// awaitOtherTraffic lets many messages pass another forwarder, which takes longer than a reset would.
+func awaitOtherTraffic(t *testing.T) {
+	job, provider := setupOutage(t, lease.FreeAfter).openSession()
+	for range 200 {
+		exchange(t, job, provider)
+	}
 }
 
 func TestOutage_HoldsBackAnUrgentByte(t *testing.T) {

@@ -257,7 +257,7 @@ func respondSlowly(finish <-chan struct{}) http.HandlerFunc {
 	}
 }
 
-func TestSentWrite_KeepsItsResponseOnlyUnderReconcile(t *testing.T) {
+func TestSentWrite_KeepsItsResponseOnlyWhereASuccessorWaits(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []lease.OnUncleanEnd{lease.ReconcileAfter, lease.FreeAfter, lease.CleanAfter, ""} {
 		finish := make(chan struct{})
@@ -267,7 +267,7 @@ func TestSentWrite_KeepsItsResponseOnlyUnderReconcile(t *testing.T) {
 		b.suspendHold()
 		close(finish)
 		text, err := io.ReadAll(resp.Body)
-		if policy != lease.ReconcileAfter {
+		if policy == lease.FreeAfter || policy == "" {
 			require.Error(t, err, policy)
 			continue
 		}

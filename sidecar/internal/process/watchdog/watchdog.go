@@ -73,6 +73,13 @@ func (s *Watchdog) Watch(name any, until Deadline) (stop func()) {
 	}
 }
 
+// FirstDeadline returns the deadline for which the timer is set, or 0.
+func (s *Watchdog) FirstDeadline() boottime.Instant {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.armed
+}
+
 // armLocked sets the timer for the first deadline.
 func (s *Watchdog) armLocked() {
 	var first boottime.Instant

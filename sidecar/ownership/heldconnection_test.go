@@ -1,4 +1,4 @@
-package egress
+package ownership_test
 
 import (
 	"testing"
@@ -13,12 +13,12 @@ func TestAllowsHeldConnection_NeverUnderASharedLease(t *testing.T) {
 	t.Parallel()
 	reconciled := ownership.Term{OnUncleanEnd: lease.ReconcileAfter}
 	// An authority of 0.7 names the policy of the scope.
-	for _, policy := range []lease.OnUncleanEnd{lease.FreeAfter, lease.ReconcileAfter} {
+	for _, policy := range []lease.OnUncleanEnd{lease.FreeAfter, lease.ReconcileAfter, lease.CleanAfter} {
 		t.Run(string(policy), func(t *testing.T) {
 			inner := ownership.Term{OnUncleanEnd: policy}
-			require.True(t, allowsHeldConnection([]ownership.Term{reconciled, inner}))
+			require.True(t, ownership.AllowsHeldConnection(reconciled, inner))
 			inner.Grant.Shared = true
-			require.False(t, allowsHeldConnection([]ownership.Term{reconciled, inner}))
+			require.False(t, ownership.AllowsHeldConnection(reconciled, inner))
 		})
 	}
 }
