@@ -69,7 +69,8 @@ func (j *Journal) writePending(last bool) {
 	err, full := j.err, j.full
 	needsStore := full != nil || j.index.written.needsRepair()
 	j.mu.Unlock()
-	if len(batch) == 0 && !needsStore && !(last && j.inUse) {
+	isClosingUse := last && j.inUse
+	if len(batch) == 0 && !needsStore && !isClosingUse {
 		return
 	}
 	if err == nil {

@@ -27,7 +27,8 @@ type writtenLeases struct {
 
 func (w *writtenLeases) noteEffect(e *effect.Effect) {
 	recordsEndOfJob := e.Declared && e.IsKilledCommand() && e.State != effect.Succeeded
-	if e.Open() || e.Refused || e.SentNoWrite || recordsEndOfJob {
+	hasNotWritten := e.Refused || e.SentNoWrite
+	if e.Open() || hasNotWritten || recordsEndOfJob {
 		return
 	}
 	if _, isWatched := w.hasWritten[e.Lease]; isWatched || !w.isWatchListKnown {
@@ -42,13 +43,13 @@ func (w *writtenLeases) markWritten(lease string) {
 	}
 }
 
-func (w *writtenLeases) watch(lease string) {
+func (w *writtenLeases) watchLease(lease string) {
 	if _, isWatched := w.hasWritten[lease]; !isWatched {
 		w.hasWritten[lease] = false
 	}
 }
 
-func (w *writtenLeases) unwatch(lease string) {
+func (w *writtenLeases) unwatchLease(lease string) {
 	if w.hasWritten[lease] {
 		w.changed[lease] = true
 	}
@@ -66,14 +67,14 @@ func (j *Journal) WatchOnly(leases []string) {
 	isListed := map[string]bool{}
 	for _, lease := range leases {
 		isListed[lease] = true
-		w.watch(lease)
+		w.watchLease(lease)
 		if !w.isStoreComplete {
 			w.markWritten(lease)
 		}
 	}
 	for lease := range w.hasWritten {
 		if !isListed[lease] {
-			w.unwatch(lease)
+			w.unwatchLease(lease)
 		}
 	}
 	w.isWatchListKnown = true
@@ -84,14 +85,14 @@ func (j *Journal) WatchOnly(leases []string) {
 func (j *Journal) Watch(lease string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.index.written.watch(lease)
+	j.index.written.watchLease(lease)
 }
 
 // Unwatch forgets whether a lease has written. Call it only when no later process can pass it to WatchOnly.
 func (j *Journal) Unwatch(lease string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.index.written.unwatch(lease)
+	j.index.written.unwatchLease(lease)
 }
 
 // MayHaveWritten is false only for a watched lease under which no write has left, and no effect is open.

@@ -81,7 +81,7 @@ func (q *datagramQueue) addRefused(quote datagram) {
 
 func (q *datagramQueue) add(d datagram) {
 	if d.to.Port() == quicPort {
-		q.reject(d.flow, "that port stays closed, so that clients of HTTP/3 take TCP")
+		q.rejectFlow(d.flow, "that port stays closed, so that clients of HTTP/3 take TCP")
 		return
 	}
 	q.mu.Lock()
@@ -102,7 +102,7 @@ func (q *datagramQueue) add(d datagram) {
 	}
 }
 
-func (q *datagramQueue) reject(sent flow, why string) {
+func (q *datagramQueue) rejectFlow(sent flow, why string) {
 	q.network.explainer.explainRefusedDatagram(sent.to, why)
 	q.network.handshaker.rejectDatagram(sent, portUnreachable())
 }
@@ -122,7 +122,7 @@ func (q *datagramQueue) sendQueued(ctx context.Context) {
 		response := q.offerBatch(ctx, first, payloads)
 		switch {
 		case response.Failure != "":
-			q.reject(first.flow, response.Failure)
+			q.rejectFlow(first.flow, response.Failure)
 			q.remove(len(payloads))
 		case response.Sent > 0:
 			q.remove(response.Sent)

@@ -71,7 +71,7 @@ func (r *checkRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 		end.skipsRelease = true
 	}
 	result := judgeCommand(end)
-	hiddenFailure := cmp.Or(end.UnfinishedWork, end.undelivered, end.portInUse)
+	hiddenFailure := end.describeHiddenFailure()
 	switch {
 	case takePendingSignal(stop):
 		return nil, end, errInterrupted

@@ -52,6 +52,11 @@ func (e commandEnd) hasLostHold() bool {
 	return e.Verdict != nil && !isUnconfirmed && !isSuperseded
 }
 
+// describeHiddenFailure says why a command has failed, although its exit code may be 0. It is empty if it has not.
+func (e commandEnd) describeHiddenFailure() string {
+	return cmp.Or(e.UnfinishedWork, e.undelivered, e.portInUse)
+}
+
 // judgeCommand alone decides whether a command has succeeded. One that was told to end and exits with 0 may have
 // done only a part of its work, so its result is unknown.
 func judgeCommand(end commandEnd) lease.JobResult {
@@ -59,9 +64,7 @@ func judgeCommand(end commandEnd) lease.JobResult {
 	switch {
 	case code != 0:
 		return lease.JobResult{Status: lease.JobFailed, ExitCode: code}
-	case end.undelivered != "":
-		return lease.JobResult{Status: lease.JobFailed, ExitCode: via.ExitUnfinishedWork}
-	case end.UnfinishedWork != "" || end.wasSudoRefused || end.portInUse != "":
+	case end.describeHiddenFailure() != "" || end.wasSudoRefused:
 		return lease.JobResult{Status: lease.JobFailed, ExitCode: via.ExitUnfinishedWork}
 	case end.Verdict != nil || end.WasCancelled:
 		return lease.JobResult{}

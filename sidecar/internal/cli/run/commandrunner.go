@@ -110,7 +110,7 @@ func (r *commandRunner) findJobKind() leftover.JobKind {
 		case p.Scope().Kind().Deploys():
 			return leftover.Deployment
 		default:
-			kind = ""
+			kind = leftover.OtherJob
 		}
 	}
 	return kind

@@ -50,10 +50,11 @@ func toDatagramsResponse(sent int, err error) jobnet.DatagramsResponse {
 	response := jobnet.DatagramsResponse{Sent: sent}
 	refused, isRefused := errors.AsType[*gate.Refusal](err)
 	isAboutEarlierOne := errors.Is(err, unix.ECONNREFUSED)
+	mayPassLater := isRefused || isSocketFull(err)
 	switch {
 	case isRefused && refused.Code != gate.CodeUncertain:
 		response.Failure = refused.Detail
-	case err != nil && !isRefused && !isSocketFull(err) && !isAboutEarlierOne:
+	case err != nil && !mayPassLater && !isAboutEarlierOne:
 		response.Failure = err.Error()
 	}
 	return response

@@ -1,6 +1,6 @@
 package leftover
 
-// JobKind says what the leftovers of a job can break. The zero value is for any job but the two below.
+// JobKind says what the leftovers of a job can break.
 type JobKind string
 
 const (
@@ -8,4 +8,6 @@ const (
 	Deployment JobKind = "deployment"
 	// Test has only shared leases and devices. It deploys nothing, and a reset undoes its work.
 	Test JobKind = "test"
+	// OtherJob is neither of them.
+	OtherJob JobKind = ""
 )

@@ -81,13 +81,13 @@ type Helper struct {
 func (h *Helper) Serve(stream *jobnet.Stream) {
 	for {
 		var o order
-		if stream.Receive(&o) != nil || stream.Send(h.search(o)) != nil {
+		if stream.Receive(&o) != nil || stream.Send(h.followOrder(o)) != nil {
 			return
 		}
 	}
 }
 
-func (h *Helper) search(o order) report {
+func (h *Helper) followOrder(o order) report {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	search := node.StepSearch{

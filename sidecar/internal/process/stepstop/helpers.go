@@ -130,9 +130,9 @@ func (c *helperConn) passOrders(stream *jobnet.Stream) {
 	}
 }
 
-// search returns the processes that only the helpers of a job can stop. While the helper of the hold is silent, its
+// searchInJob returns the processes that only the helpers of a job can stop. While the helper of the hold is silent, its
 // last report counts. Once it is dead, nobody can see them, and nothing waits for them.
-func (h *helpers) search(hold ownership.Key, search node.StepSearch, signalled []Sighting) []node.Survivor {
+func (h *helpers) searchInJob(hold ownership.Key, search node.StepSearch, signalled []Sighting) []node.Survivor {
 	begins := search.Begins || slices.Contains(search.Known, unseenStep)
 	left := slices.DeleteFunc(slices.Clone(search.Known), func(s node.Survivor) bool { return !s.IsOfHelper || s == unseenStep })
 	if !begins && len(left) == 0 {
@@ -160,7 +160,7 @@ func (h *helpers) askInTurn(job *jobHelpers, conn *helperConn, o order) (_ repor
 	job.turn.Lock()
 	defer job.turn.Unlock()
 	o.Signalled = slices.Concat(o.Signalled, h.listFound(job))
-	r, hasReported := conn.ask(h.clock, o)
+	r, hasReported := conn.sendOrder(h.clock, o)
 	if !hasReported {
 		return report{}, false
 	}
@@ -191,8 +191,8 @@ func appendNew(all, more []Sighting) []Sighting {
 	return all
 }
 
-// ask returns the report on this order, or the late one on an earlier order.
-func (c *helperConn) ask(clk clock.Clock, o order) (_ report, hasReported bool) {
+// sendOrder returns the report on this order, or the late one on an earlier order.
+func (c *helperConn) sendOrder(clk clock.Clock, o order) (_ report, hasReported bool) {
 	timeout := clk.NewTimer(reportTimeout)
 	defer timeout.Stop()
 	for {

@@ -43,7 +43,7 @@ func (s *Stopper) Search(hold ownership.Key, search node.StepSearch) (left []nod
 	if search.Steps.Helper == "" {
 		return left
 	}
-	return append(left, s.helpers.search(hold, search, toSightings(own))...)
+	return append(left, s.helpers.searchInJob(hold, search, toSightings(own))...)
 }
 
 // searchVisible stops the processes that the sidecar may inspect.
