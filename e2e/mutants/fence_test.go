@@ -70,7 +70,7 @@ func fenceGuards() []mutant {
 		{"an unlisted host of the default fence is fenced", "sidecar/internal/egress/forward/choose.go", "Provider{Name: unlistedName, URL: anyHostURL}", "Provider{Name: unlistedName, URL: anyHostURL, ReadOnly: true}", forwarder + "TestChoose_Passes"},
 		{"the default fence proves no absence of writes", "sidecar/internal/confine/network.go", "n.cfg.Mode == control.Confined && !n.hasGap.Load()", "!n.hasGap.Load()", "./sidecar/internal/confine -run=TestIsAllFenced_"},
 		{"a client of another machine does not look local", "sidecar/internal/confine/inbound.go", "machine.isLocal(f.from.Addr())", "true", command + "TestFence_ShowsAServer"},
-		{"a refused sudo fails the run", run + "commandend.go", ` || end.wasSudoRefused ||`, " ||", command + "TestFence_FailsARun"},
+		{"a refused sudo fails the run", run + "commandend.go", " || end.wasSudoRefused:", ":", command + "TestFence_FailsARun"},
 	}
 }
 

@@ -29,7 +29,7 @@ func jobGuards() []mutant {
 		{"a command that cannot resume is not paused", suspension, " && !h.request.lacksGrace", "", node + " -run=TestGrace_IsWithdrawn"},
 		{"a suspended hold is lost with one that it needs", suspension, "if !wasHeld || !n.isActive() {", "if true {", storyBreaks("grace-run-around", "I5")},
 		{"a hold without a report of its pause is lost", suspension, "n.timers.set(nil, checkPaused, n.fromNow(wait))", "", node + " -run=TestASidecarThatMissedTheDeadline"},
-		{"a key stays in progress for the grace", "shared/idempotency/find.go", " + owner.Grace + owner.Grace/5", "", storyBreaks("grace-key-inside", "acknowledged")},
+		{"a key stays in progress for the grace", "shared/idempotency/find.go", " + owner.LongestGrace()", "", storyBreaks("grace-key-inside", "acknowledged")},
 	}
 }
 

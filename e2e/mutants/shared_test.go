@@ -38,7 +38,7 @@ func sharedGuards() []mutant {
 		{"no ordinary run uses a shared lease", sharing, "case isUpgrade:", "case isUpgrade && false:", storyBreaks(nested, "I1")},
 		{"an ordinary lease serves a shared run", sharing, "want.Later.Shared = has.Later.Shared", "", storyBreaks(nested, "expect")},
 		{"a restart keeps a lease shared", "sidecar/node/restart.go", "c.IsSharedMode,", "false,", storyBreaks(nested, "expect")},
-		{"no connection outlives a shared lease", "sidecar/internal/egress/outagepolicy.go", "t.Grant.Shared || ", "", egress + " -run=TestAllowsHeldConnection_"},
+		{"no connection outlives a shared lease", "sidecar/ownership/heldconnection.go", "t.Grant.Shared || ", "", ownership + " -run=TestAllowsHeldConnection_"},
 	}
 }
 
