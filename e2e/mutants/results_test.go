@@ -34,7 +34,7 @@ func leftoverGuards() []mutant {
 		{"what a successful command leaves blocks nothing", wrap + "cancel.go", failed, "true", command + "CountAsCancelled"},
 		{"unfinished work counts as cancelled", wrap + "cancel.go", failed, "w.Group.Code() != 0", command + "CountAsCancelled"},
 		{"the holds around a wrapper learn of its cancels", wrap + "outerholds.go", "if len(w.CancelTimes()) == 0 {", "if true {", command},
-		{"unfinished work fails the run", "sidecar/internal/cli/run/commandend.go", "case end.UnfinishedWork != \"\" || end.wasSudoRefused || end.portInUse != \"\":\n\t\treturn lease", "case false:\n\t\treturn lease", command + "WithUnfinishedWork"},
+		{"unfinished work fails the run", "sidecar/internal/cli/run/commandend.go", "cmp.Or(e.UnfinishedWork, e.undelivered", "cmp.Or(e.undelivered", command + "WithUnfinishedWork"},
 		{"unfinished work leaves a step unknown", wrap + "cancel.go", `isAfterFailure || w.unfinishedWork != "":`, "isAfterFailure:", "./sidecar/internal/cli/wrap -run=TestWhyUnfinished_"},
 		{"a leftover that is starting gets time", wrap + "leftovers.go", "t.leftoversDue = now.Add(startCheckInterval)", "", command + "FailTheRunIfTheyConnect"},
 		{"leftovers are inspected before their KILL", wrap + "watcher.go", "if w.Timeline.exited != 0 && !w.hasLeaseEnded(now) {", "if false {", command + "CountWhenTheyAreKilled"},
