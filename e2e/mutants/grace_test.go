@@ -61,6 +61,7 @@ func consoleGuards() []mutant {
 		{"a connection is held under clean", held, " || t.OnUncleanEnd == lease.CleanAfter", "", story("console-outlasts-an-outage")},
 		{"a frozen sidecar has a time to end it", held, "return max(t.Deadline, t.GraceUntil)", "return 0", storyBreaks("console-ends-with-a-frozen-sidecar", "I5")},
 		{"the kill timer is armed for the grace", guard, "		t.armWatchdogForGraceLocked()", "		t.disarmWatchdogLocked()", watchdog},
+		{"an acknowledged request keeps that timer", guard, "			t.relaxWatchdogLocked()\n			return 0", "			t.disarmWatchdogLocked()\n			return 0", watchdog},
 		{"a write arms the kill timer for the deadline again", guard, "(t.unwatch == nil || t.isHeld)", "t.unwatch == nil", watchdog},
 		{"a reset waits after a force release", "shared/lease/settle.go", "wait := f.EndDelay(p, l, s)", "wait := f.scopeLockDelay(p)", storyBreaks("console-delays-the-reset-after-a-force-release", "I5")},
 		{"a reset waits after a revocation", rule, " || s.End == SessionRevoked", "", storyBreaks("console-delays-the-reset-after-a-revocation", "I5")},

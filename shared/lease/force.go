@@ -158,7 +158,12 @@ func (f Facts) forceReleaseDrainingLease(p Policy, c Case, l Lease, s Session, r
 }
 
 func (f Facts) drainingAnswer(p Policy, l Lease, s Session, e epoch.Epoch) Answer {
-	return Answer{Code: IsDraining, Lease: &l, Epoch: e, Holder: f.Summarize(l, s), RetryAfter: f.timeUntilEnd(p, l, s)}
+	a := Answer{Code: IsDraining, Lease: &l, Epoch: e, Holder: f.Summarize(l, s), RetryAfter: f.timeUntilEnd(p, l, s)}
+	if p.heldConnectionTime(l, s) > 0 && !f.Alive(s) {
+		a.Detail = "node " + l.Node + " is silent and may keep a connection open, so the reset waits for its grace: up to " +
+			a.RetryAfter.Round(time.Second).String()
+	}
+	return a
 }
 
 func (f Facts) forceReleaseWithoutHolder(c Case, r ForceReleaseRequest) (Change, Answer) {

@@ -3,10 +3,13 @@ package client
 import (
 	"context"
 	"fmt"
+	"os"
+	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // AcquireAny is Acquire for devices that the authority chooses: one for each selector, all or none.
@@ -26,7 +29,12 @@ func (c *Client) AcquireAny(ctx context.Context, selectors []string, opts ...Opt
 // request uses the device. A job with some of the wanted devices, but too few, gets a *RefusedError.
 //
 // If the sidecar cannot see this process, also pass FORGEYARD_HOLD_KEY as Parent.
-func ShareDevices() Option { return func(o *options) { o.request.ShareDevices = true } }
+func ShareDevices() Option {
+	return func(o *options) {
+		o.request.ShareDevices = true
+		o.request.Acquired = strings.ToValidUTF8(os.Getenv(ownership.AcquiredVariable), "\uFFFD")
+	}
+}
 
 // Labels returns the labels of a device in the inventory, however it was acquired. Other scopes have none.
 func (p Part) Labels() device.Labels {

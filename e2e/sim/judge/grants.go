@@ -138,12 +138,12 @@ func (g *Grant) MayLeaveConnection() bool {
 }
 
 func (g *Grant) isFollowedByReset() bool {
-	for next := g.findSuccessor(); next != nil; next = next.findSuccessor() {
-		if next.lease.Purpose == lease.Clean && next.lease.Session != "" {
-			return true
-		}
+	isLaterReset := func(other *Grant) bool {
+		isReset := other.lease.Purpose == lease.Clean && other.lease.Session != ""
+		return isReset && other.lease.Epoch > g.lease.Epoch
 	}
-	return false
+	hasLaterReset := func(of *ledger) bool { return slices.ContainsFunc(of.all, isLaterReset) }
+	return slices.ContainsFunc(g.judge.listLedgers(g.lease.Scope), hasLaterReset)
 }
 
 // Acts judges I5 and I11: nothing acts under a lease that is invalid.

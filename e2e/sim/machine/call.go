@@ -148,8 +148,10 @@ func (c *call) cutWithHold() {
 
 // killDeadline returns the time after which the kernel kills a paused sidecar for this call, or zero.
 func (c *call) killDeadline() boottime.Instant {
-	if c.isKept {
-		return c.permit.Term().HeldUntil()
+	heldUntil := c.permit.Term().HeldUntil()
+	isAcknowledgedRequest := !c.job.plan.Raw && c.sentAt != 0 && c.agenda.Now() >= c.sentAt
+	if c.isKept || isAcknowledgedRequest && heldUntil != 0 {
+		return heldUntil
 	}
 	return c.permit.Term().Deadline
 }

@@ -20,13 +20,28 @@ func TestFixture_SharesTheDeviceOfItsJob(t *testing.T) {
 			s := startStack(t, "clean", "phone-1", "phone-2")
 			node, _ := s.startLab()
 			out := s.startProgram(node.Socket, "/bin/sh", "-c", script, s.Forgeyard(), s.python).wait()
-			require.Contains(t, out, " 7 passed in ")
-			require.Regexp(t, `forgeyard: tests on acme/device:phone-[12]: 4, failures: 0\n`, out)
+			require.Contains(t, out, " 8 passed in ")
+			require.Regexp(t, `forgeyard: tests on acme/device:phone-[12]: 5, failures: 0\n`, out)
 			report, err := os.ReadFile(filepath.Join(s.Dir, "report.xml"))
 			require.NoError(t, err)
 			require.Contains(t, string(report), `name="forgeyard_device" value="`+board+`"`)
 		})
 	}
+}
+
+func TestFixture_GetsNoOtherDeviceAfterItsLoanHasEnded(t *testing.T) {
+	t.Parallel()
+	const script = `eval "$("$0" acquire --any model=pixel8 --wait 1m --for 1h --lineage desk --holder run:desk)"
+		"$0" release --lineage desk
+		"$1" -m pytest test_jobdevices.py -k 'phone_of_the_job' || true`
+	s := startStack(t, "clean", "phone-1", "phone-2")
+	node, _ := s.startLab()
+
+	out := s.startProgram(node.Socket, "/bin/sh", "-c", script, s.Forgeyard(), s.python).wait()
+
+	require.Contains(t, out, " 4 failed")
+	require.Contains(t, out, "unset FORGEYARD_ACQUIRED")
+	require.NotContains(t, out, "forgeyard: tests on")
 }
 
 func TestFixture_SharesTheGraceOfItsRun(t *testing.T) {

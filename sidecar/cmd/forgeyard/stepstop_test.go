@@ -248,6 +248,19 @@ func TestStepStop_SparesAnotherJobAfterAWrongJobPID(t *testing.T) {
 	}
 }
 
+func TestStepStop_SparesAnotherJobsScriptAboveTheEndedOwnOne(t *testing.T) {
+	t.Parallel()
+	j := newStoppedJob(t, patientWithSteps())
+	j.env = append(j.env, "FORGEYARD_JOB_ID=other", `INNER=eval "$("$FY" acquire --format shell --scope $S --for 1h --job-pid $WRONG)"`)
+	other := j.startWorkers(1, `env -u FORGEYARD_JOB_ID WRONG=$$ sh -c "$INNER"; $WORK other; echo "the other job goes on"`)
+
+	j.forceRelease()
+
+	released(t, j.sidecar)
+	require.NoError(t, os.WriteFile(filepath.Join(j.dir, "other.end"), nil, 0o600))
+	require.Equal(t, "the other job goes on", other.hear(other.lines))
+}
+
 func TestAcquire_WarnsOfAWrongJobPID(t *testing.T) {
 	t.Parallel()
 	j := newStoppedJob(t, patientWithSteps())

@@ -159,13 +159,20 @@ func (t *GuardedConn) MayOutlast(lease gate.Permit) bool {
 	if t.socket != nil && HasUnackedBytes(t.socket) {
 		return false
 	}
+	t.relaxWatchdogLocked()
+	return true
+}
+
+// relaxWatchdogLocked is for a connection from which no byte can leave.
+func (t *GuardedConn) relaxWatchdogLocked() {
+	precedesReset := func(lease gate.Permit) bool { return lease.Term().HeldUntil() != 0 }
+	isInUse := t.hasSent && !t.isEnded
 	switch {
-	case !t.hasSent || t.isEnded:
+	case !isInUse || !slices.ContainsFunc(t.permit.Leases(), precedesReset):
 		t.disarmWatchdogLocked()
 	case !t.isHeld:
 		t.armWatchdogForGraceLocked()
 	}
-	return true
 }
 
 // WasCut reports whether the guard has ended the connection. Its hold may have resumed since.
@@ -212,7 +219,7 @@ func (t *GuardedConn) disarmWatchdogLocked() {
 const firstAckPollInterval = 10 * time.Millisecond
 
 // UnwatchWhenAcked notes that the whole request is written, and ends the watch when the provider has
-// acknowledged it. A paused process can send nothing more then, and need not be killed. It does not block.
+// acknowledged it. A paused process can send nothing more then, and is killed only before a reset. It does not block.
 func (t *GuardedConn) UnwatchWhenAcked(c syscall.Conn) {
 	var pauses backoff.BackOff // most calls need none
 	poll := func() time.Duration {
@@ -220,7 +227,9 @@ func (t *GuardedConn) UnwatchWhenAcked(c syscall.Conn) {
 		case err != nil:
 			return 0
 		case left == 0:
-			t.disarmWatchdog()
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			t.relaxWatchdogLocked()
 			return 0
 		}
 		if pauses == nil {
@@ -234,7 +243,7 @@ func (t *GuardedConn) UnwatchWhenAcked(c syscall.Conn) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.unwatch != nil {
+	if t.unwatch != nil && !t.isEnded {
 		t.stopPolling = clock.Repeat(t.guard.Clock, pause, poll)
 	}
 }

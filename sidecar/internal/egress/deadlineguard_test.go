@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
@@ -73,15 +74,20 @@ func TestHeldConnection_ArmsTheKillTimerForTheGraceOnlyUnderClean(t *testing.T) 
 			guarded.MarkSent()
 			require.Equal(t, term.Deadline, timer.FirstDeadline())
 
-			require.True(t, guarded.MayOutlast(permit.Leases()[0]))
+			var whileSilent boottime.Instant
 			if policy == lease.CleanAfter {
-				require.Equal(t, term.GraceUntil, timer.FirstDeadline())
-			} else {
-				require.Zero(t, timer.FirstDeadline())
+				whileSilent = term.GraceUntil
 			}
+			require.True(t, guarded.MayOutlast(permit.Leases()[0]))
+			require.Equal(t, whileSilent, timer.FirstDeadline())
 
 			guarded.MarkSent()
 			require.Equal(t, term.Deadline, timer.FirstDeadline(), "the next write")
+			idle, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+			require.NoError(t, err)
+			defer idle.Close()
+			guarded.UnwatchWhenAcked(idle)
+			require.Equal(t, whileSilent, timer.FirstDeadline(), "an acknowledged request")
 			guarded.Release()
 			require.Zero(t, timer.FirstDeadline())
 		})

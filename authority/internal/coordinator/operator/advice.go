@@ -187,15 +187,22 @@ func adviseGrace(x Explanation) []string {
 			fmt.Sprintf("The node can still renew its lease until another request is granted the scope, or until its grace ends in %s.", left),
 		}
 	}
+	if x.Policy.OnUncleanEnd == lease.CleanAfter {
+		return []string{fmt.Sprintf("The node may keep a connection open during the grace of its session, so the reset begins in %s. Until then requests wait.", left)}
+	}
 	return []string{fmt.Sprintf("The grace of its session ends in %s. Until then requests wait, and the node can still renew its lease.", left)}
 }
 
 func adviseDraining(x Explanation) []string {
 	h := x.Holder
+	next := "The scope is granted again when the holder's sidecar has stopped its requests, or in %s at the latest."
+	if x.Policy.OnUncleanEnd == lease.CleanAfter && x.Drain.Reason != lease.ForcedUnreconciled {
+		next = "The reset begins when the holder's sidecar has closed its connections, or after the grace of its session: in %s at the latest."
+	}
 	return []string{
 		fmt.Sprintf("%s on node %s holds the scope with epoch %d, and its lease is ending (%s by %s: %s).",
 			h.Holder, h.Node, h.Epoch, x.Drain.Reason, x.Drain.By, x.Drain.Detail),
-		fmt.Sprintf("The scope is granted again when the holder's sidecar has stopped its requests, or in %s at the latest.", coordinator.RoundForDisplay(x.Drain.In)) + mayBlockWarning(x),
+		fmt.Sprintf(next, coordinator.RoundForDisplay(x.Drain.In)) + mayBlockWarning(x),
 		"To get the scope then, use a request with --wait.",
 	}
 }

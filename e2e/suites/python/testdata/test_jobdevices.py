@@ -31,3 +31,9 @@ def test_gets_its_own_board(forgeyard_hold: Acquire) -> None:
 def test_block_gets_the_other_phone() -> None:
     with forgeyard.hold("model=pixel8", wait=600) as phone:
         assert phone.scope != os.environ["FORGEYARD_SCOPE"]
+
+
+def test_does_not_wait_for_its_own_phone(forgeyard_hold: Acquire) -> None:
+    forgeyard_hold("model=pixel8")
+    with pytest.raises(forgeyard.BusyError, match="would wait for itself"):
+        forgeyard_hold("model=pixel8")

@@ -517,6 +517,8 @@ type HoldRequest struct {
 	// and its grace. It waits while another request uses the device, and is refused if the job has too few of the wanted
 	// devices. If the job has none of them, the option has no effect. An unknown parent is ignored. Not with detach.
 	ShareDevices bool `protobuf:"varint,44,opt,name=share_devices,json=shareDevices,proto3" json:"share_devices,omitempty"`
+	// With share_devices: the value of FORGEYARD_ACQUIRED. The request is rejected if the lease of a device in it has ended.
+	Acquired string `protobuf:"bytes,45,opt,name=acquired,proto3" json:"acquired,omitempty"`
 	// With the purpose reconcile: the request of the job for which the scope is checked. The scope is granted
 	// only if its evidence has may_check, and such blocks are the only obstacle of that request.
 	CheckFor *HoldRequest    `protobuf:"bytes,50,opt,name=check_for,json=checkFor,proto3" json:"check_for,omitempty"`
@@ -788,6 +790,13 @@ func (x *HoldRequest) GetShareDevices() bool {
 		return x.ShareDevices
 	}
 	return false
+}
+
+func (x *HoldRequest) GetAcquired() string {
+	if x != nil {
+		return x.Acquired
+	}
+	return ""
 }
 
 func (x *HoldRequest) GetCheckFor() *HoldRequest {
@@ -3636,7 +3645,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
-	"\x13TakeOfflineResponse\"\x87\f\n" +
+	"\x13TakeOfflineResponse\"\xa3\f\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -3665,7 +3674,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\aif_kept\x18) \x01(\bR\x06ifKept\x120\n" +
 	"\x14keep_despite_failure\x18+ \x01(\bR\x12keepDespiteFailure\x12\x10\n" +
 	"\x03any\x18* \x03(\tR\x03any\x12#\n" +
-	"\rshare_devices\x18, \x01(\bR\fshareDevices\x12B\n" +
+	"\rshare_devices\x18, \x01(\bR\fshareDevices\x12\x1a\n" +
+	"\bacquired\x18- \x01(\tR\bacquired\x12B\n" +
 	"\tcheck_for\x182 \x01(\v2%.forgeyard.concurrency.v1.HoldRequestR\bcheckFor\x12B\n" +
 	"\aoptions\x18< \x01(\v2(.forgeyard.concurrency.v1.RequestOptionsR\aoptions\x12\x1f\n" +
 	"\vconfined_by\x18= \x01(\tR\n" +

@@ -81,7 +81,7 @@ func (r *releaseRun) sayHoldsOfOtherJobs(holds []*pb.HoldEvent) {
 		if !wrap.IsHeld(h) {
 			continue
 		}
-		command := []string{"env -u", wrap.AcquiredVariable, client.JobVariable + "=" + show.QuoteForShell(h.GetJob()), "forgeyard release --lineage", show.QuoteForShell(h.GetLineage())}
+		command := []string{"env -u", ownership.AcquiredVariable, client.JobVariable + "=" + show.QuoteForShell(h.GetJob()), "forgeyard release --lineage", show.QuoteForShell(h.GetLineage())}
 		r.app.Say("%s stays with another job of %s. If that job is over:", h.GetScope(), r.lineage)
 		r.app.Say("  %s", strings.Join(command, " "))
 	}

@@ -130,7 +130,7 @@ func (f *acquireFlags) checkAndBuildRun(a *cli.App) (*scopeRun, error) {
 	if f.endsWithJob {
 		r.request.options = append(r.request.options, client.EndsWithJob())
 	}
-	isFirstAcquire := a.Env(wrap.AcquiredVariable, "") == ""
+	isFirstAcquire := a.Env(ownership.AcquiredVariable, "") == ""
 	if isFirstAcquire || r.job == "" {
 		r.job = f.out.chooseJob(a)
 		if f.isLoan(r.invocation) {

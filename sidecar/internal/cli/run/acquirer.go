@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // acquirer requests the scopes of a run and waits for them. Its copy of the request follows the attempts: each
@@ -135,7 +136,7 @@ func (a scopeRequest) withRemainingWait(began, now boottime.Instant) scopeReques
 // know one sidecar, so it stays with the one at which a lease of an earlier step lives.
 func (a *acquirer) acquireAtSiteOfEarlierSteps(ctx context.Context, at *sidecarConn, signals <-chan os.Signal, before map[string]string) (*client.Hold, error) {
 	for _, scope := range slices.Sorted(maps.Keys(before)) {
-		if strings.HasSuffix(before[scope], wrap.EndedMark) {
+		if strings.HasSuffix(before[scope], ownership.EndedMark) {
 			continue
 		}
 		hold, err := a.acquireOrInterrupt(ctx, at.Client, signals, at.events)

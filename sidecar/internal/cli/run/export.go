@@ -88,7 +88,7 @@ func (f *exportFlags) printShellFailure(a *cli.App, out io.Writer, err error) er
 	if err == nil || f.effectiveFormat(a) != shellFormat {
 		return err
 	}
-	hasOwnID := a.Env(wrap.AcquiredVariable, "") != "" || a.Env(client.JobVariable, "") != ""
+	hasOwnID := a.Env(ownership.AcquiredVariable, "") != "" || a.Env(client.JobVariable, "") != ""
 	if !hasOwnID { // else a release after the failure would end the lease of the job that was in the way
 		fmt.Fprintf(out, "export %s=%s\n", client.JobVariable, show.QuoteForShell(string(f.chooseJob(a))))
 	}
@@ -120,7 +120,7 @@ func (f *exportFlags) variablesToExport(v invocation, parts []client.Part, befor
 	for _, scope := range slices.Sorted(maps.Keys(leases)) {
 		words = append(words, scope+"="+leases[scope])
 	}
-	own[wrap.AcquiredVariable], own[cli.SocketVariable] = strings.Join(words, " "), v.app.Env(cli.SocketVariable, "")
+	own[ownership.AcquiredVariable], own[cli.SocketVariable] = strings.Join(words, " "), v.app.Env(cli.SocketVariable, "")
 	maps.Copy(own, wrap.NoProxyVariables(v.app.Environ, own))
 	return own
 }

@@ -95,7 +95,7 @@ func (f *acquireFlags) continueLoan(ctx context.Context, r *scopeRun) (*scopeRun
 	variables := []string{
 		client.JobVariable + "=" + string(loan.job),
 		wrap.LineageVariable + "=" + r.request.lineage,
-		wrap.AcquiredVariable + "=" + strings.Join(acquired, " "),
+		ownership.AcquiredVariable + "=" + strings.Join(acquired, " "),
 	}
 	r.app.Environ = append(variables, r.app.Environ...)
 	if loan.socket != r.app.Socket {

@@ -197,12 +197,12 @@ func (a *acquirer) listHoldsAfterVerdict(ctx context.Context, c *client.Client, 
 	}
 }
 
-// markEndedInheritedLeases returns inheritedLeases with wrap.EndedMark on those that have ended.
+// markEndedInheritedLeases returns inheritedLeases with ownership.EndedMark on those that have ended.
 func (a *acquirer) markEndedInheritedLeases(holds []*pb.HoldEvent) map[string]string {
 	leases := a.inheritedLeases()
 	for scope, id := range leases {
 		if !wrap.StillAcquired(holds, id) {
-			leases[scope] = id + wrap.EndedMark
+			leases[scope] = id + ownership.EndedMark
 		}
 	}
 	return leases

@@ -50,7 +50,7 @@ func NewJob(p cli.Process) ownership.Job {
 // HasJobIdentity reports whether the environment says which job this process belongs to. A session
 // does not: the next step of its job may have another one.
 func HasJobIdentity(p cli.Process) bool {
-	return cmp.Or(p.Env(client.JobVariable, ""), p.Env(AcquiredVariable, ""), p.Env(cli.OwnPrefix+"HOLD_KEY", ""), cijob.ID(p)) != ""
+	return cmp.Or(p.Env(client.JobVariable, ""), p.Env(ownership.AcquiredVariable, ""), p.Env(cli.OwnPrefix+"HOLD_KEY", ""), cijob.ID(p)) != ""
 }
 
 // IsOfInheritedPipeline reports whether a lineage is of the same pipeline as LineageVariable.
@@ -60,29 +60,14 @@ func IsOfInheritedPipeline(p cli.Process, lineage string) bool {
 	return own == inherited
 }
 
-// AcquiredVariable tells later steps which leases `forgeyard acquire` has left to them, as words of the
-// form scope=lease. It holds no secret.
-const AcquiredVariable = cli.OwnPrefix + "ACQUIRED"
+// AcquiredLeases returns the ids of the leases that `forgeyard acquire` has left to this process, by scope.
+func AcquiredLeases(p cli.Process) map[string]string {
+	return ownership.ParseAcquiredLeases(p.Env(ownership.AcquiredVariable, ""), true)
+}
 
-// EndedMark follows a lease in AcquiredVariable that had ended before the last `forgeyard acquire`. An
-// earlier step may have released it, so `forgeyard release` does not count it as lost.
-const EndedMark = ",ended"
-
-// AcquiredLeases returns the ids of the leases in AcquiredVariable, by scope.
-func AcquiredLeases(p cli.Process) map[string]string { return parseAcquiredLeases(p, true) }
-
-// UnendedLeases is Acquired without the leases that have EndedMark.
-func UnendedLeases(p cli.Process) map[string]string { return parseAcquiredLeases(p, false) }
-
-func parseAcquiredLeases(p cli.Process, endedToo bool) map[string]string {
-	leases := map[string]string{}
-	for _, word := range strings.Fields(p.Env(AcquiredVariable, "")) {
-		word, ended := strings.CutSuffix(word, EndedMark)
-		if name, id, found := strings.CutLast(word, "="); found && name != "" && (endedToo || !ended) {
-			leases[name] = id
-		}
-	}
-	return leases
+// UnendedLeases is AcquiredLeases without those that have ownership.EndedMark.
+func UnendedLeases(p cli.Process) map[string]string {
+	return ownership.ParseAcquiredLeases(p.Env(ownership.AcquiredVariable, ""), false)
 }
 
 // A sidecar that restarts keeps its holds for about restartTimeout.
@@ -218,6 +203,6 @@ func AcquiredEnded(scope, lease string) *cli.ExitError {
 		Code: cli.ExitLost,
 		Text: fmt.Sprintf(
 			"%s: lease %s of `forgeyard acquire` has ended, or is not on this machine; the command was not started. "+
-				"See `forgeyard explain %[2]s`. To continue under a new lease, acquire the scope again or unset %s", scope, lease, AcquiredVariable),
+				"See `forgeyard explain %[2]s`. To continue under a new lease, acquire the scope again or unset %s", scope, lease, ownership.AcquiredVariable),
 	}
 }
