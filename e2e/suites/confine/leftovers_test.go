@@ -35,7 +35,7 @@ func listHarmlessLeftovers() []ending {
 		{name: "ssh -fNL behind a bastion", script: `ssh -fNL 5433:db:5432 -J web2 web1` + query},
 		{name: "ssh -fNL behind two bastions", script: `ssh -fNL 5433:db:5432 -J web1,web2 web1` + query},
 		{name: "ssh -fNL without --confine", command: plainRun, script: `ssh -fNL 5433:db:5432 ` + toWeb + query},
-		{name: "ssh -NL behind a bastion", script: `ssh -NL 5433:db:5432 -J web2 web1 & until nc -z localhost 5433; do sleep 0.1; done`},
+		{name: "ssh -NL behind a bastion", script: `ssh -NL 5434:db:5432 -J web2 web1 & until nc -z localhost 5434; do sleep 0.1; done`}, // another row opens 5433 on the machine
 		{name: "ssh -NL with a unix socket", script: `ssh -NL $PWD/db:db:5432 web1 & until [ -S db ]; do sleep 0.1; done`},
 		{name: "ssh master in the background", script: `ssh -MN -S $PWD/master web1 & until ssh -S $PWD/master -O check web1; do sleep 0.1; done`},
 		{name: "Ansible", script: ansible},
