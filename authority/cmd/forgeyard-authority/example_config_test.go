@@ -21,5 +21,5 @@ func TestTheExampleConfigurationPassesCheckConfig(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, bytes.ReplaceAll(text, []byte("/etc/forgeyard"), []byte(dir)), 0o600))
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), []string{"check-config", "-c", path}, []string{nowhere(t)}, &out))
-	require.Equal(t, "OK\n", out.String())
+	require.Equal(t, validWithoutDatabase+"\n", out.String())
 }

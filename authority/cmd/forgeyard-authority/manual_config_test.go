@@ -30,7 +30,7 @@ func TestTheConfigurationInTheManualPassesCheckConfig(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(part+inEveryFile, "/etc/forgeyard", dir)), 0o600))
 		var out bytes.Buffer
 		require.NoError(t, run(t.Context(), []string{"check-config", "-c", path}, []string{nowhere(t)}, &out), "%s:\n%s", page, part)
-		require.Equal(t, "OK\n", out.String())
+		require.Contains(t, []string{"OK\n", validWithoutDatabase + "\n"}, out.String())
 	}
 }
 

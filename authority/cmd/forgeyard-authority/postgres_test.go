@@ -97,8 +97,9 @@ func TestCheckConfigAsksTheDatabase(t *testing.T) {
 	_, err = check(t, environ(hidden), "-c", path)
 	require.ErrorContains(t, err, "store.url: the server does not report its system identifier")
 	server.Kill()
-	_, err = check(t, environ(url), "-c", path)
+	out, err = check(t, environ(url), "-c", path)
 	require.NoError(t, err, "a unit runs it before each start, also while the database fails over")
+	require.NotContains(t, out, "OK")
 }
 
 func TestNotReadyWhileTheStoreIsGone(t *testing.T) {
