@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,8 +78,8 @@ func newSystemCommand(a *cli.App, system plan.System, what, example string, read
 		Long: "Convert " + what + ".\n\n" +
 			"It prints the policy section for the authority, and below it the line of `forgeyard run` for\n" +
 			"each job. The lines have --confine, which fences the job. Standard error lists settings that change\n" +
-			"their meaning or were not converted, and work that is not fenced. It changes no file and needs no\n" +
-			"authority.",
+			"their meaning or were not converted, and work that is not fenced. It exits with 1 if it has left a\n" +
+			"lock out. It changes no file and needs no authority.",
 		Example: fmt.Sprintf("  forgeyard convert %s --tenant acme %s", system, example),
 		RunE: func(_ *cobra.Command, names []string) error {
 			result, err := v.convertFiles(names)
@@ -128,10 +129,22 @@ func (v *conversion) printResultAndNotes(a *cli.App, r plan.Result) error {
 	if len(r.Policy.Rules) == 0 {
 		a.Say("the files have no concurrency setting of %s that can be converted", v.system)
 	}
+	if len(r.LeftOutLocks) > 0 {
+		return &cli.ExitError{Code: 1, Text: describeLeftOutLocks(r.LeftOutLocks)}
+	}
 	if v.strict && len(r.Notes) > 0 {
 		return &cli.ExitError{Code: 1, Text: fmt.Sprintf("--strict: differences: %d", len(r.Notes))}
 	}
 	return nil
+}
+
+func describeLeftOutLocks(at []plan.Position) string {
+	var places []string
+	for _, position := range at {
+		places = append(places, position.String())
+	}
+	return "these locks were not converted: " + strings.Join(places, ", ") +
+		". The lines above do not keep their jobs apart, so leave those settings in the files, or write their lines yourself"
 }
 
 func (v *conversion) writeResult(a *cli.App, r plan.Result) error {

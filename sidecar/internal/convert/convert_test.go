@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -42,9 +43,18 @@ func write(t *testing.T, name, text string) string {
 func converted(t *testing.T, system plan.System, text string, more ...string) plan.Result {
 	t.Helper()
 	out, _, err := run("json", append([]string{string(system), "--tenant", "acme", write(t, "file", text)}, more...)...)
-	require.NoError(t, err)
-	var r plan.Result
-	require.NoError(t, json.Unmarshal([]byte(out), &r))
+	return parseResult(t, out, err)
+}
+
+// parseResult requires that the command has failed only for a lock that it has left out.
+func parseResult(t *testing.T, out string, err error) (r plan.Result) {
+	t.Helper()
+	require.NoError(t, json.Unmarshal([]byte(out), &r), "%v", err)
+	if len(r.LeftOutLocks) == 0 {
+		require.NoError(t, err)
+	} else {
+		require.Equal(t, 1, cli.CodeOf(err))
+	}
 	return r
 }
 
@@ -66,7 +76,9 @@ func TestExamplesGiveTheirPolicyLinesAndNotes(t *testing.T) {
 	for _, origin := range []string{"public", "own"} {
 		for _, system := range plan.Systems() {
 			out, notes, err := run(cli.TableFormat, append([]string{string(system), "--tenant", "acme"}, examples(t, origin, system)...)...)
-			require.NoError(t, err)
+			if err != nil {
+				notes += fmt.Sprintf("exit code %d: %v\n", cli.CodeOf(err), err)
+			}
 			got, golden := out+"\n"+notes, filepath.Join("testdata", origin, string(system)+".txt")
 			if *update {
 				require.NoError(t, os.WriteFile(golden, []byte(got), 0o644))
@@ -179,5 +191,24 @@ func TestWhatIsWrongIsRefusedWithItsPlace(t *testing.T) {
 	} {
 		_, _, err := run(cli.TableFormat, append([]string{"gitlab"}, args...)...)
 		require.ErrorContains(t, err, says)
+	}
+}
+
+func TestConvert_FailsIfItLeavesALockOut(t *testing.T) {
+	t.Parallel()
+	for system, text := range map[plan.System]string{
+		plan.GitHub:    "jobs: {a: {concurrency: prod, uses: ./b.yml, strategy: {matrix: {os: [a, b]}}}}",
+		plan.GitLab:    "deploy: {resource_group: prod, trigger: {include: child.yml}}",
+		plan.Buildkite: "steps: [{trigger: deploy, concurrency_group: prod, concurrency: 1}]",
+		plan.Azure:     "lockBehavior: sequential\njobs: [{job: a, steps: [{script: x}]}]",
+		plan.Jenkins:   "throttle(['deploy']) { sh 'x' }",
+	} {
+		t.Run(string(system), func(t *testing.T) {
+			_, notes, err := run(cli.TableFormat, string(system), "--tenant", "acme", write(t, "file", text))
+
+			require.Equal(t, 1, cli.CodeOf(err), notes)
+			require.Regexp(t, "these locks were not converted: .*file:1", err.Error())
+			require.Contains(t, notes, "file:1: not converted: ")
+		})
 	}
 }

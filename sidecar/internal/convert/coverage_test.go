@@ -1,7 +1,6 @@
 package convert
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -29,10 +28,7 @@ func convertExample(t *testing.T, system plan.System, example string) plan.Resul
 		args = append(args, path)
 	}
 	out, _, err := run("json", args...)
-	require.NoError(t, err, example)
-	var r plan.Result
-	require.NoError(t, json.Unmarshal([]byte(out), &r))
-	return r
+	return parseResult(t, out, err)
 }
 
 func noteTexts(r plan.Result) (texts []string) {

@@ -61,7 +61,7 @@ func (r reader) addStages(stages []stage, locked []string) error {
 	}
 	for n := range r.read {
 		if n.Key == "lockBehavior" && !r.usedBehaviors[n] {
-			r.plan.Notef(n.At, "not converted: lockBehavior, because no job was found that it locks")
+			r.plan.LeaveOutLockf(n.At, "lockBehavior, because no job was found that it locks")
 		}
 	}
 	return nil

@@ -103,7 +103,7 @@ func (r reader) readJobs(s *stage, n, pool *yamltree.Node) {
 		}
 		for _, entry := range job.Entries() {
 			if hidden := entry.Get("environment"); hidden != nil && strings.HasPrefix(entry.Key, "${{") {
-				r.plan.Notef(hidden.At, "not converted: environment depends on a template expression")
+				r.plan.LeaveOutLockf(hidden.At, "environment depends on a template expression")
 			}
 		}
 	}

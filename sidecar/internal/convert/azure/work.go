@@ -90,9 +90,9 @@ func (r reader) noteUnreadSettings(root *yamltree.Node) {
 			r.plan.Notef(n.At, "not converted: maxParallel limits the jobs of one run; leave it in the file")
 		case r.read[n]:
 		case n.Key == "lockBehavior":
-			r.plan.Notef(n.At, "not converted: lockBehavior depends on a template expression or a parameter, or is no key of a pipeline or a stage")
+			r.plan.LeaveOutLockf(n.At, "lockBehavior depends on a template expression or a parameter, or is no key of a pipeline or a stage")
 		case n.Get("deployment") != nil && slices.ContainsFunc(n.Entries(), func(entry *yamltree.Node) bool { return entry.Key == "environment" || entry.Key == "strategy" }):
-			r.plan.Notef(n.At, "not converted: this deployment is a parameter or depends on a template expression, so its stage is not known")
+			r.plan.LeaveOutLockf(n.At, "this deployment is a parameter or depends on a template expression, so its stage is not known")
 		}
 	}
 }

@@ -86,7 +86,7 @@ func readStepLock(p *plan.Plan, s step, priority *yamltree.Node) (*lockedStep, e
 		}
 		return nil, nil
 	case s.Get("trigger").Exists():
-		p.Notef(group.At, "not converted: a trigger step has no command to wrap")
+		p.LeaveOutLockf(group.At, "a trigger step has no command to wrap")
 		return nil, nil
 	case method.Exists() && method.Text() != "ordered" && method.Text() != "eager":
 		return nil, method.At.Errorf("%s %.40q: must be ordered or eager", method.Key, method.Text())

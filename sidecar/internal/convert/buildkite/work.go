@@ -48,12 +48,12 @@ func noteUnreadLocks(p *plan.Plan, steps *yamltree.Node, all pipeline) {
 	for _, s := range all.steps {
 		read[s.Get("concurrency_group")], read[s.group.Get("concurrency_group")] = true, true
 		if strings.Contains(strings.Join(s.commands(), "\n"), "buildkite-agent lock") {
-			p.Notef(s.At, "not converted: `buildkite-agent lock`, which excludes the jobs of one machine")
+			p.LeaveOutLockf(s.At, "`buildkite-agent lock`, which excludes the jobs of one machine")
 		}
 	}
 	for n := range steps.All() {
 		if n.Key == "concurrency_group" && !read[n] {
-			p.Notef(n.At, "not converted: this concurrency_group does not belong to a command step of the pipeline")
+			p.LeaveOutLockf(n.At, "this concurrency_group does not belong to a command step of the pipeline")
 		}
 	}
 }

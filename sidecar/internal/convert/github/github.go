@@ -99,7 +99,7 @@ func readJob(p *plan.Plan, workflow, job *yamltree.Node) (plan.Member, error) {
 			p.Notef(setting.At, "the entries of the matrix share the group; they have one --ordinal, so those that wait do not replace each other")
 		}
 	case m.Repeats:
-		p.Notef(setting.At, "not converted: %s calls a workflow for each entry of a matrix; move `concurrency` into that workflow, and convert it", m.Title)
+		p.LeaveOutLockf(setting.At, "%s calls a workflow for each entry of a matrix; move `concurrency` into that workflow, and convert it", m.Title)
 	default:
 		called := m
 		if canCancelHolder(own) {

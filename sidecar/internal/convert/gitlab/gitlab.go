@@ -137,13 +137,13 @@ func (r *reader) addTriggerJob(name string, j plan.Job, l plan.Lock) {
 	}
 	switch {
 	case r.resolveValue(name, "parallel").Exists():
-		r.plan.Notef(j.At, "not converted: %s triggers several pipelines; move resource_group into their jobs, and convert those", j.Title)
+		r.plan.LeaveOutLockf(j.At, "%s triggers several pipelines; move resource_group into their jobs, and convert those", j.Title)
 	case !slices.Contains([]string{"depend", "mirror"}, r.resolveValue(name, "trigger", "strategy").Text()):
-		r.plan.Notef(j.At, "not converted: %s does not wait for the pipeline that it triggers, so its group does not cover that; set trigger:strategy", j.Title)
+		r.plan.LeaveOutLockf(j.At, "%s does not wait for the pipeline that it triggers, so its group does not cover that; set trigger:strategy", j.Title)
 	case slices.ContainsFunc(whens, func(when string) bool { return when != "" && when != "on_success" && when != "never" }):
-		r.plan.Notef(j.At, "not converted: %s triggers a pipeline and has `when`, so a job before it could keep the scope in vain; move resource_group into the jobs of that pipeline", j.Title)
+		r.plan.LeaveOutLockf(j.At, "%s triggers a pipeline and has `when`, so a job before it could keep the scope in vain; move resource_group into the jobs of that pipeline", j.Title)
 	case r.cancelsOnFailure():
-		r.plan.Notef(j.At, "not converted: with on_job_failure, a failure cancels the job that would give the scope of %s back; move resource_group into the jobs of the triggered pipeline", j.Title)
+		r.plan.LeaveOutLockf(j.At, "with on_job_failure, a failure cancels the job that would give the scope of %s back; move resource_group into the jobs of the triggered pipeline", j.Title)
 	default:
 		r.plan.AddSpan(plan.Span{
 			At:      j.At,

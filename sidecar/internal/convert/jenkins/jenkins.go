@@ -103,7 +103,7 @@ func (r *reader) readNonStepToken(tokens []token, i int) {
 	t := tokens[i]
 	if t.hasSource("lock") && i > 0 && tokens[i-1].hasSource(".") {
 		if c, _ := parseCallAt(tokens[i:], 0); c.hasBody && len(c.arguments) > 0 {
-			r.plan.Notef(t.at, "not converted: this lock is a method of another object; if it is the step of Jenkins, write script.lock")
+			r.plan.LeaveOutLockf(t.at, "this lock is a method of another object; if it is the step of Jenkins, write script.lock")
 		}
 	}
 	if t.kind != text {
@@ -114,7 +114,7 @@ func (r *reader) readNonStepToken(tokens []token, i int) {
 	}
 	for _, class := range []string{"ThrottleJobProperty", "RequiredResourcesProperty", "BuildBlockerProperty"} {
 		if strings.Contains(t.source, class) {
-			r.plan.Notef(t.at, "not converted: %s", class)
+			r.plan.LeaveOutLockf(t.at, "%s", class)
 		}
 	}
 }
@@ -137,12 +137,14 @@ func (r *reader) readStep(c call, in region) error {
 		r.readDisableConcurrentBuilds(c)
 	case "stage":
 		if parseNamedArguments(c.arguments, "name")["concurrency"] != nil {
-			r.plan.Notef(c.name.at, "not converted: the concurrency of a stage; write it as a lock")
+			r.plan.LeaveOutLockf(c.name.at, "the concurrency of a stage; write it as a lock")
 		}
 	case "milestone":
 		r.plan.Notef(c.name.at, "not converted: a milestone also aborts older builds that wait for no lock; --ordinal refuses them")
-	case "throttle", "throttleJobProperty", "lockableResources", "updateLock", "rateLimitBuilds", "buildBlocker":
+	case "updateLock", "rateLimitBuilds":
 		r.plan.Notef(c.name.at, "not converted: %s", c.name.source)
+	case "throttle", "throttleJobProperty", "lockableResources", "buildBlocker":
+		r.plan.LeaveOutLockf(c.name.at, "%s", c.name.source)
 	}
 	return nil
 }

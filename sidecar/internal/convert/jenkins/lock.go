@@ -45,7 +45,7 @@ func (r *reader) readLockStep(c call, in region) error {
 func (r *reader) readLockScopes(at plan.Position, arguments map[string]expression) ([]plan.Want, error) {
 	all, readable := listResourceArguments(arguments)
 	if !readable {
-		r.plan.Notef(at, "not converted: the resources of this lock are only known in a build")
+		r.plan.LeaveOutLockf(at, "the resources of this lock are only known in a build")
 		return nil, nil
 	}
 	if len(all) > lease.MaxScopes {
@@ -110,7 +110,7 @@ func (r *reader) readLockScope(at plan.Position, entry map[string]expression) (p
 		return w, nil
 	}
 	if strings.ContainsAny(strings.Join(v.Pieces, ""), " &|!()") {
-		r.plan.Notef(at, "not converted: the label %.60s is an expression, and a scope is one pool", v.Source)
+		r.plan.LeaveOutLockf(at, "the label %.60s is an expression, and a scope is one pool", v.Source)
 		return plan.Want{}, nil
 	}
 	quantity := r.readIntArgument(entry, "quantity", 1)

@@ -92,7 +92,8 @@ type Plan struct {
 	Jobs  []Job
 	Pools []Want // need a rule even if no job names them
 
-	notes map[Note]bool
+	notes        map[Note]bool
+	leftOutLocks []Position
 }
 
 // Add adds a job if it has a lock, with a note for each part of its work that its line does not cover.
@@ -117,6 +118,14 @@ func (p *Plan) Notef(at Position, format string, args ...any) {
 		p.notes = map[Note]bool{}
 	}
 	p.notes[Note{at, fmt.Sprintf(format, args...)}] = true
+}
+
+// LeaveOutLockf notes a setting that keeps jobs apart, and gets no line.
+func (p *Plan) LeaveOutLockf(at Position, format string, args ...any) {
+	p.Notef(at, "not converted: %s", fmt.Sprintf(format, args...))
+	if !slices.Contains(p.leftOutLocks, at) {
+		p.leftOutLocks = append(p.leftOutLocks, at)
+	}
 }
 
 // sortedNotes returns the notes by file and line.

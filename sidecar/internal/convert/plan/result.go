@@ -15,6 +15,8 @@ type Result struct {
 	Policy Policy `json:"policy"`
 	Steps  []Step `json:"jobs"`
 	Notes  []Note `json:"notes"`
+	// LeftOutLocks has the places of the settings that keep jobs apart, and have no step. Each has a note.
+	LeftOutLocks []Position `json:"left_out_locks,omitempty"`
 }
 
 // Policy is the section of the authority's configuration.
@@ -38,7 +40,7 @@ func (p *Plan) Result() (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	r := Result{Policy: Policy{Version: 1, Rules: rules}, Steps: []Step{}, Notes: p.sortedNotes()}
+	r := Result{Policy: Policy{Version: 1, Rules: rules}, Steps: []Step{}, Notes: p.sortedNotes(), LeftOutLocks: p.leftOutLocks}
 	for i := range rules {
 		rules[i].Why = safetext.Visible(rules[i].Why)
 	}
