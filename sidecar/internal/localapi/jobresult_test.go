@@ -25,6 +25,37 @@ func TestRelease_ReportsTheResultOverHTTP(t *testing.T) {
 	}
 }
 
+func TestRelease_WithACancelIsNoSuccess(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	const cancel = `"cancelled_at":["2026-01-01T00:00:00Z"]`
+	for name, fields := range map[string]string{
+		"flag":      `"succeeded":true,` + cancel,
+		"both":      `"succeeded":true,"result":"succeeded",` + cancel,
+		"ended_for": `"succeeded":true,"ended_for":"cancelled"`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			key := acquire(t, s, `{"scope":"acme/environment:prod","ordinal":7}`).HoldKey
+
+			post(t, s, "/v1/release", `{"hold_key":"`+key+`",`+fields+`}`)
+
+			released := <-s.Authority.Releases()
+			require.False(t, released.Succeeded)
+			require.Equal(t, lease.JobResult{Interruption: lease.JobCancelled}, released.Result)
+		})
+	}
+}
+
+func TestRelease_AfterTheEndOfLeftoversIsASuccess(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	key := acquire(t, s, `{"scope":"acme/environment:prod","ordinal":7}`).HoldKey
+
+	post(t, s, "/v1/release", `{"hold_key":"`+key+`","succeeded":true,"cancelled_at":["2026-01-01T00:00:00Z"],"ended_for":"left-behind"}`)
+
+	require.True(t, (<-s.Authority.Releases()).Succeeded)
+}
+
 func TestRelease_RejectsAnInvalidResultAndKeepsTheHold(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())

@@ -105,7 +105,7 @@ func parseEnding(r *pb.LocalReleaseRequest) (node.Ending, error) {
 	}
 	result, err := parseJobResult(r)
 	return node.Ending{
-		Succeeded:   r.GetSucceeded(),
+		Succeeded:   r.GetSucceeded() && result.Status == lease.JobSucceeded,
 		HandOnTo:    r.GetHandOnTo(),
 		NoWait:      r.GetNoWait(),
 		Result:      result,
