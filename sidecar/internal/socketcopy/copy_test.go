@@ -59,9 +59,12 @@ func write(t *testing.T, c *net.TCPConn, text string) {
 
 // fillBuffers writes until the copy reads no more.
 func fillBuffers(t *testing.T, c *net.TCPConn) {
-	for n := 1; n > 0; {
+	for stalls := 0; stalls < 2; { // a freeze of the machine can cause one
 		require.NoError(t, c.SetWriteDeadline(time.Now().Add(200*time.Millisecond)))
-		n, _ = c.Write(make([]byte, 1<<20))
+		stalls++
+		if n, _ := c.Write(make([]byte, 1<<20)); n > 0 {
+			stalls = 0
+		}
 	}
 }
 

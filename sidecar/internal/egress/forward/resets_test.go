@@ -85,9 +85,14 @@ func TestOutage_HoldsBackAnUrgentByte(t *testing.T) {
 
 // stallProvider returns the bytes that the job has sent to a provider which reads nothing.
 func stallProvider(t *testing.T, job *net.TCPConn) (sent int) {
-	for n := 1; n > 0; sent += n {
+	for stalls := 0; stalls < 2; { // a freeze of the machine can cause one
 		require.NoError(t, job.SetWriteDeadline(time.Now().Add(300*time.Millisecond)))
-		n, _ = job.Write(make([]byte, 1<<20))
+		n, _ := job.Write(make([]byte, 1<<20))
+		sent += n
+		stalls++
+		if n > 0 {
+			stalls = 0
+		}
 	}
 	return sent
 }
