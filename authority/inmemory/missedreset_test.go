@@ -65,6 +65,8 @@ func TestMissedReset_FollowsTheOpeningOfADomainOnce(t *testing.T) {
 	require.Equal(t, lease.Acquired, n.take("environment:prod").Code, "it has no hook")
 	require.NotEqual(t, lease.Acquired, n.askFor("rack-1", toWork).Code)
 	require.Equal(t, []string{"rack-1"}, n.listToClean())
+	require.NotEqual(t, lease.Acquired, n.askFor("rack-1", toClean).Code, "a node of the other site may have its console open")
+	c.pass(2 * lease.DefaultGrace)
 	n.reportReset(n.holdDevice("rack-1", toClean), "")
 	require.Equal(t, lease.Acquired, n.askFor("rack-1", toWork).Code)
 }
