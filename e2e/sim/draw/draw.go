@@ -93,6 +93,8 @@ func (a *generator) drawAuthorityFeatures() {
 	a.drawFeature("stopped steps", 50, a.stopSteps)
 	a.drawFeature("idle jobs", 50, a.useIdleJobs)
 	a.drawFeature("consoles", 40, a.holdConsoles)
+	a.drawFeature("interrupted programs", 40, a.interruptProgram)
+	a.drawFeature("controllers", 50, a.nameControllers)
 	a.completeInventory()
 }
 

@@ -56,6 +56,7 @@ func Sites(seed uint64) story.Story {
 	a.drawFeature("unlisted devices", 50, a.varyInventory)
 	a.drawFeature("early end of recoveries", 40, a.endRecoveriesEarly)
 	a.drawFeature("lost runner", 20, a.loseRunner)
+	a.drawFeature("controllers", 50, a.nameControllers)
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines
 }

@@ -147,7 +147,7 @@ func (a *generator) tieLeasesToJobs() {
 }
 
 // cancelByDefault lets some scopes state reopen_covers: connections. It also draws scopes of its own that state no
-// such key, whose job of `forgeyard run` or `forgeyard acquire` is interrupted.
+// such key, whose job is interrupted.
 func (a *generator) cancelByDefault() {
 	for i, line := range a.lines {
 		if v, isScope := line.Do.(story.Scope); isScope && !v.Interruptions {
@@ -162,6 +162,29 @@ func (a *generator) cancelByDefault() {
 		s := a.drawDefaultScope(fmt.Sprint("environment:default", i))
 		start := min(max(at-a.UpTo(10*time.Second), a.begin), a.busy)
 		a.addInterruptedJobAndWaiter(a.drawCLIJob(start, s.Name), start, s.Name, "d")
+	}
+}
+
+// interruptProgram draws a scope of its own, whose holder is a program or a controller, and is interrupted.
+func (a *generator) interruptProgram() {
+	s := a.drawDefaultScope("environment:program")
+	start := a.begin + a.UpTo(a.busy-a.begin)
+	program := a.extraJob(start, s.Name)
+	program.Job += "p"
+	program.Command = false
+	program.Raw = a.OneIn(2)
+	a.addInterruptedJobAndWaiter(program, start, s.Name, "q")
+}
+
+// nameControllers lets half of the programs name the kind controller.
+func (a *generator) nameControllers() {
+	for i, line := range a.lines {
+		v, isRun := line.Do.(story.Run)
+		isProgram := isRun && !v.Command && v.Acquire == 0
+		if isProgram && a.OneIn(2) {
+			v.Controller = true
+			a.lines[i].Do = v
+		}
 	}
 }
 

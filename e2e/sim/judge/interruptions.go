@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// Under reconcile, an interrupted job of `forgeyard run` or `forgeyard acquire` is followed by a check, or by the time.
+// Under reconcile, an interrupted holder that is no controller is followed by a check, or by the time.
 // With reopen_covers: interruptions, each job that did not end by itself is followed by the time, and an operator
 // answers for what a lost runner has not reported.
 
@@ -22,10 +22,10 @@ func (j *Judge) NeedsNoReport(leases []string) {
 // NoteSent notes that a call has left under g, or that its job has a way around the sidecar.
 func (g *Grant) NoteSent() { g.remote.hasSent = true }
 
-// NoteCLIJob notes that a job of `forgeyard run` or `forgeyard acquire` has got g.
-func (g *Grant) NoteCLIJob(isAcquire bool) {
-	g.remote.isFromCLI = true
-	g.remote.isAcquire = isAcquire
+// NoteJob notes that the holder of g is a job, and no controller. A run starts only with its command.
+func (g *Grant) NoteJob(isRun bool) {
+	g.remote.isJob = true
+	g.remote.isRun = isRun
 }
 
 // NoteInterruption notes that the job of g was cancelled or killed, or has lost its hold.
@@ -120,9 +120,9 @@ func (j *Judge) noteCheck(of *ledger) {
 	}
 }
 
-// checkBlockAfterCLIJob judges I6 for the default rule, at both sites. endedWith are the leases that have ended in the
+// checkBlockAfterJob judges I6 for the default rule, at both sites. endedWith are the leases that have ended in the
 // transaction of the grant.
-func (j *Judge) checkBlockAfterCLIJob(next *Grant, endedWith []lease.Lease) {
+func (j *Judge) checkBlockAfterJob(next *Grant, endedWith []lease.Lease) {
 	policy := next.ledger.policy
 	blocks := policy.OnUncleanEnd == lease.ReconcileAfter && policy.ReopenCovers != lease.CoversConnections
 	if !blocks || next.lease.Purpose != lease.Work {
@@ -138,10 +138,10 @@ func (j *Judge) checkBlockAfterCLIJob(next *Grant, endedWith []lease.Lease) {
 	}
 }
 
-// mustBlockByDefault reports whether g was of a job of the CLI that has started, and was interrupted but not replaced.
+// mustBlockByDefault reports whether g was of a job that has started, and was interrupted but not replaced.
 func (g *Grant) mustBlockByDefault() bool {
-	hasStarted := g.remote.isAcquire || len(g.remote.commands) > 0
-	isInterruptedJob := g.remote.isFromCLI && hasStarted && g.remote.isInterrupted
+	hasStarted := !g.remote.isRun || len(g.remote.commands) > 0
+	isInterruptedJob := g.remote.isJob && hasStarted && g.remote.isInterrupted
 	isExempt := g.isShared || g.lease.SupersededBy != "" || g.isExcused()
 	return isInterruptedJob && !isExempt && !slices.Contains(g.ledger.held, g)
 }

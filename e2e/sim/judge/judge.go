@@ -275,7 +275,7 @@ func (j *Judge) noteGrant(l lease.Lease, by *memory.Commit) {
 	j.checkJobNotFrozen(g, j.TransactionBegan)
 	j.checkTraces(g, by.Ended)
 	j.checkTimeAfterInterruption(g)
-	j.checkBlockAfterCLIJob(g, by.Ended)
+	j.checkBlockAfterJob(g, by.Ended)
 	j.checkInService(g)
 	of.setLastGrant(g)
 	of.held = append(of.held, g)

@@ -23,8 +23,8 @@ type remoteWork struct {
 	isInterrupted bool          // and may have started remote work
 	timeBeginsAt  time.Duration // the time after that interruption begins no earlier
 
-	isFromCLI  bool // the job is one of `forgeyard run` or `forgeyard acquire`
-	isAcquire  bool
+	isJob      bool // and no controller
+	isRun      bool // the job is one of `forgeyard run`
 	wasClaimed bool // a check or an operator has claimed the scope since the grant
 	wasChecked bool // and has checked the provider
 }

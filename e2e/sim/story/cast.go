@@ -84,6 +84,7 @@ type (
 		Rest        time.Duration // after each call
 		Gated       bool          // it asks for the grace, as a leader or a library does. Acquire and Command always ask
 		KeepsAlive  bool          // it sends keep-alives, as a library does. Not with Bound
+		Controller  bool          // it names the kind controller, as a leader does
 		NeedsFree   bool          // with KeepsAlive: its silence ends a hold only under the policy free, as in Python
 		Impatient   bool          // it gives up its release if no sidecar runs
 		Early       bool          // it releases while its last call runs
