@@ -55,7 +55,7 @@ func cancelGuards() []mutant {
 	}
 }
 
-// defaultBlockGuards block a scope under reconcile after an interrupted job of `forgeyard run` or `forgeyard acquire`.
+// defaultBlockGuards block a scope under reconcile after an interrupted holder that is no controller.
 func defaultBlockGuards() []mutant {
 	const (
 		rule   = interruptionRule
@@ -67,21 +67,24 @@ func defaultBlockGuards() []mutant {
 		cancel = "cancel-between-calls-needs-a-check"
 		reboot = "reboot-between-calls-needs-a-check"
 		erased = "data-loss-erases-a-job-that-needs-a-check"
+
+		controller = "cancel-of-a-controller-frees-the-scope"
 	)
 	return []mutant{
 		{"a cancel blocks by default", rule, "needsTime || l.blocksByDefault(p)", "needsTime", storyBreaks(cancel, "I6")},
-		{"a release says that its job is of the CLI", decode, "q.FromCLI = m.GetFromCli()", "", storyBreaks("cancel-between-calls-with-one-key", "I6")},
-		{"an account says that its job is of the CLI", decode, "quiescence.FromCLI = a.Account.GetFromCli()", "", storyBreaks(reboot, "I6")},
-		{"a result says that its job is of the CLI", "sidecar/node/results.go", "r.FromCLI = c.FromCLI", "", storyBreaks(erased, "I6")},
-		{"a restart keeps that a job is of the CLI", "sidecar/node/restart.go", "r.FromCLI = c.FromCLI", "", storyBreaks("cancel-of-an-acquire-outlasts-a-restart", "I6")},
-		{"a library blocks nothing by default", rule, "if q.FromCLI && ", "if ", storyBreaks("cancel-of-a-library-frees-the-scope", "expect")},
+		{"a release says that its holder is a job", decode, "q.IsJob = m.GetFromCli()", "", storyBreaks("cancel-between-calls-with-one-key", "I6")},
+		{"an account says that its holder is a job", decode, "quiescence.IsJob = a.Account.GetFromCli()", "", storyBreaks(reboot, "I6")},
+		{"a result says that its holder is a job", "sidecar/node/results.go", "r.IsJob = c.IsJob", "", storyBreaks(erased, "I6")},
+		{"a restart keeps that a job is of the CLI", "sidecar/node/restart.go", "r.FromCLI = c.FromCLI", "", node + "KeepsItsKind"},
+		{"a restart keeps that a holder is a controller", "sidecar/node/restart.go", "r.IsController = c.IsController", "", node + "KeepsItsKind"},
+		{"a controller blocks nothing by default", rule, "if q.IsJob && ", "if ", storyBreaks(controller, "expect")},
 		{"a replaced job blocks nothing by default", rule, " && !wasReplaced", " && (true || !wasReplaced)", unit + "LeavesTheScopeFree"},
 		{"connections exempts a scope", rule, "p.ReopenCovers == CoversConnections || ", "", storyBreaks("cancel-between-calls-under-connections", "expect")},
 		{"a cancel blocks no unlisted device", "authority/internal/fleet/inventory/unlisted.go", "p.ReopenCovers = lease.CoversConnections ", "",
 			storyBreaks("cancel-frees-an-unlisted-device", "expect")},
 		{"the requirement none exempts a scope", rule, " || p.Requirement == None", "", unit + "LeavesTheScopeFree"},
 		{"only reconcile blocks by default", rule, "return p.OnUncleanEnd == ReconcileAfter && ", "return ", unit + "LeavesTheScopeFree"},
-		{"an account follows the present policy", rule, "(markFromCLI) && p.BlocksInterruptedJobs()", "(markFromCLI)", unit + "AfterAnAccount"},
+		{"an account follows the present policy", rule, "(markInterruptedJob) && p.BlocksInterruptedJobs()", "(markInterruptedJob)", unit + "AfterAnAccount"},
 		{"an account ends no block that needs a check", rule, "if hasNoTime && ", "if hasNoTime && false && ", storyBreaks(reboot, "I6")},
 		{"an account ends no block whose time is removed", rule, ":= !p.AllowsTimedBlocks() || ", ":= ", unit + "AfterAnAccount"},
 		{"an account ends no block from before the time", rule, " || !l.hasMark(markBlockEpoch)", "", unit + "AfterAnAccount"},
@@ -89,12 +92,16 @@ func defaultBlockGuards() []mutant {
 		{"a data loss begins no time that the policy lacks", loss, "if p.AllowsTimedBlocks() && ", "if ", unit + "OutlastsADataLoss"},
 		{"a data loss begins no time under per-effect", loss, "() && !l.Confirm {", "() {", unit + "GetsNoTimeAfter"},
 		{"a data loss keeps a scope of another site closed", loss, " || f.mayBeUsedAtOtherSite(p, r, []Lease{l})", "", unit + "AwaitsItsSite"},
-		{"only the CLI is reported as such", facts, "return r.FromCLI && ", "return ", node + "SaysWhether"},
-		{"a run that has not started blocks nothing", facts, "(hasNamedCommand || ", "(true || hasNamedCommand || ", node + "SaysWhether"},
+		{"a program is a job", facts, "return r.isProgramJob()", "return false", storyBreaks("killed-program-needs-a-check", "I6")},
+		{"a controller is no job", facts, " && !r.IsController", "", storyBreaks(controller, "expect")},
+		{"a cover says before the grant that a program is a job", "sidecar/node/claims.go", "cover.IsJob = r.isProgramJob()", "cover.IsJob = false",
+			storyBreaks("reboot-after-a-grant-needs-a-check", "I6")},
+		{"a run has not started before its grant", facts, "return !r.FromCLI && ", "return ", storyBreaks("power-cut-before-the-grant-arrives", "expect")},
+		{"a run that has not started blocks nothing", facts, "return hasNamedCommand || ", "return true || hasNamedCommand || ", node + "SaysWhether"},
 		{"a run has started when it names its command", facts, `r.Binding.Work != "" || `, "", node + "SaysWhether"},
 		{"a run has started after its command too", facts, " || r.wasRun", "", node + "SaysWhether"},
 		{"an acquire has started when it is detached", facts, " || r.isDetached()", "", node + "SaysWhether"},
-		{"one hold of the CLI is enough", facts, "c.FromCLI || fromCLI", "fromCLI", node + "OfARunCounts"},
+		{"one hold of a job is enough", facts, "c.IsJob || isJob", "isJob", node + "OfARunCounts"},
 		{"an erased job in shared mode blocks nothing", facts, "h.term.Grant.Shared || ", "", storyBreaks("data-loss-erases-a-shared-job", "expect")},
 		{"an erased job that was replaced blocks nothing", facts, ` || h.term.SupersededBy != ""`, "", node + "OfAReplacedJob"},
 	}

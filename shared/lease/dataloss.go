@@ -20,7 +20,7 @@ type LostLease struct {
 
 	// Interrupted says that the job did not end by itself. Such a report has no effects: they come in another one.
 	Interrupted bool
-	FromCLI     bool // as in Quiescence
+	IsJob       bool // as in Quiescence
 }
 
 // RestoreLease records a lease that the store has lost, as one that ended uncleanly. As with any
@@ -55,7 +55,7 @@ func RestoreLease(f Facts, p Policy, c Case, r LostLease) (Change, Answer) {
 // although its node has named no effect.
 func (f Facts) restoreInterruptedLease(p Policy, c Case, r LostLease) (Change, Answer) {
 	l := f.newRestoredLease(c, r)
-	l.noteInterruption(p, Quiescence{Interrupted: true, FromCLI: r.FromCLI})
+	l.noteInterruption(p, Quiescence{Interrupted: true, IsJob: r.IsJob})
 	isSame := func(known Lease) bool { return known.ID == l.ID || known.Epoch == l.Epoch }
 	isKnown := slices.ContainsFunc(c.Leases, isSame) || slices.ContainsFunc(c.Unsettled, isSame)
 	mayBeErased := f.predatesDataLoss(Record{Scope: l.Scope, Epoch: l.Epoch}) || f.isOfFormerDomainGeneration(l)

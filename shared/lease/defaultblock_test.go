@@ -12,7 +12,7 @@ import (
 )
 
 // cancelledRun is the report on a job of `forgeyard run` that was cancelled between two calls.
-var cancelledRun = lease.Quiescence{Interrupted: true, FromCLI: true}
+var cancelledRun = lease.Quiescence{Interrupted: true, IsJob: true}
 
 func withoutRule(p *lease.Policy) {
 	p.ReopenAfter = 0
@@ -67,7 +67,7 @@ func TestDefaultBlock_LeavesTheScopeFree(t *testing.T) {
 	for name, change := range map[string]func(*testbed, *lease.Quiescence){
 		"a job that ends by itself": func(_ *testbed, q *lease.Quiescence) { q.Interrupted = false },
 		"a job without a write":     func(_ *testbed, q *lease.Quiescence) { q.SentNoWrite = true },
-		"a library or a leader":     func(_ *testbed, q *lease.Quiescence) { q.FromCLI = false },
+		"a controller":              func(_ *testbed, q *lease.Quiescence) { q.IsJob = false },
 		"a replaced job":            func(b *testbed, _ *lease.Quiescence) { b.c.Leases[0].SupersededBy = "run newer" },
 		"a check":                   func(b *testbed, _ *lease.Quiescence) { b.c.Leases[0].Purpose = lease.Reconcile },
 		"connections":               func(b *testbed, _ *lease.Quiescence) { b.policy.ReopenCovers = lease.CoversConnections },
@@ -168,13 +168,13 @@ func TestDefaultBlock_AwaitsItsSiteAfterADataLoss(t *testing.T) {
 func TestDefaultBlock_FollowsAnErasedLease(t *testing.T) {
 	t.Parallel()
 	b, report := setupErased(t, withoutRule)
-	report.FromCLI = true
+	report.IsJob = true
 	require.Equal(t, lease.Done, b.restoreLease(report))
 	require.Equal(t, lease.Done, b.endWaitForReports())
 	b.requireCheck()
 }
 
-// A report without FromCLI is that of a library. The policy is that of `init --reopen-after`.
+// A report without IsJob is that of a controller. The policy is that of `init --reopen-after`.
 func TestDefaultBlock_NeedsNoFurtherPersonWithTheTeamsSetup(t *testing.T) {
 	t.Parallel()
 	type ending func(*testbed, lease.Quiescence)
@@ -233,7 +233,7 @@ func TestDefaultBlock_NeedsNoFurtherPersonWithTheTeamsSetup(t *testing.T) {
 				for _, report := range []lease.Quiescence{interrupted, cancelledRun} {
 					b := setupCovered(t, configure)
 					end(b, report)
-					require.Equal(t, lease.Open, b.waitOutBlock(reopenAfter), "from the CLI: %t", report.FromCLI)
+					require.Equal(t, lease.Open, b.waitOutBlock(reopenAfter), "is a job: %t", report.IsJob)
 				}
 			})
 		}
@@ -254,7 +254,7 @@ func TestDefaultBlock_OfAnErasedLeaseNeedsNoPersonWithTheTeamsSetup(t *testing.T
 	for name, configure := range teamPolicies {
 		t.Run(name, func(t *testing.T) {
 			b, report := setupErased(t, configure)
-			report.FromCLI = true
+			report.IsJob = true
 			require.Equal(t, lease.Done, b.restoreLease(report))
 			require.Equal(t, lease.Done, b.endWaitForReports())
 			b.requireWholeTime()

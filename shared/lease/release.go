@@ -18,8 +18,8 @@ type Quiescence struct {
 
 	// Interrupted says that the job did not end by itself: it was cancelled, has crashed, or has lost its lease.
 	Interrupted bool `json:",omitempty"`
-	// FromCLI says that the interrupted job was one of `forgeyard run` or `forgeyard acquire`, and had started.
-	FromCLI bool `json:",omitempty"`
+	// IsJob says that the interrupted holder was a job that had started, and no controller. JSON keeps its former name.
+	IsJob bool `json:"FromCLI,omitempty"`
 	// SentNoWrite says that the job could act only through its sidecar, and has sent nothing that may be a write.
 	SentNoWrite bool `json:",omitempty"`
 }

@@ -378,6 +378,19 @@ func (l Lease) WarnOfMisspelling(warning string) Lease {
 	return l
 }
 
+// markUntied is on the lease of a device that another node may get next.
+const markUntied Mark = "untied"
+
+// MarkUntied returns l as the lease of a device that is not tied to the node of l.
+func (l Lease) MarkUntied() Lease {
+	l.Marks = l.Marks.with(markUntied, "")
+	return l
+}
+
+// IsOfUntiedDevice reports whether a run under l needs a fence. If a device is tied to one node, the next holder and
+// the reset pass the same sidecar, which first ends the job before. Peer 0.9: its grants never say so.
+func (l Lease) IsOfUntiedDevice() bool { return l.hasMark(markUntied) }
+
 // Warning returns what the holder of l should tell its user, or "".
 func (l Lease) Warning() string {
 	return joinDetail(l.Marks[markUnlisted], l.Marks[markFollowsUncheckedEnd])

@@ -47,7 +47,7 @@ type Rule struct {
 
 	ReopenAfter *time.Duration `config:"reopen_after" json:",omitempty"` // how long remote work can outlast its job, up to 24h. A scope that only an interrupted job, raw connections or a killed command have blocked reopens after this time, without a check; default: `0s`, which waits for a check
 
-	ReopenCovers ReopenCovers `config:"reopen_covers" json:",omitempty"` // what blocks the scope and gets the time of `reopen_after`. If it is not set: an interrupted job of `run` or `acquire`, a raw connection or a killed command. `interruptions`: also a lost runner, and an interrupted program or leader. `connections`: only a raw connection or a killed command, so a cancel between two connections frees the scope
+	ReopenCovers ReopenCovers `config:"reopen_covers" json:",omitempty"` // what blocks the scope and gets the time of `reopen_after`. If it is not set: an interrupted job, a raw connection or a killed command. `interruptions`: also a lost runner, and an interrupted controller. `connections`: only a raw connection or a killed command, so a cancel between two connections frees the scope
 }
 
 // Confirm says what a sidecar asks the authority before it sends an effect.

@@ -42,6 +42,9 @@ func (p Part) Labels() device.Labels {
 	return labels
 }
 
+// IsUntiedDevice reports whether the scope is a device that another node may get next. A job on it needs a fence.
+func (p Part) IsUntiedDevice() bool { return p.lastEvent().GetUntiedDevice() }
+
 // Warning returns a text to show to the user, or "". A device has one if it is not reset, because it is
 // not in the inventory. So has the first hold after reopen_after has reopened a scope.
 func (p Part) Warning() string { return p.lastEvent().GetWarning() }

@@ -318,7 +318,9 @@ func (n *requests) storeCovers(r *request) {
 	r.covers = storingCovers
 	stored := continuation{then: thenAcquire, request: r.id}
 	for _, h := range r.sent {
-		n.records.addChanges(n.accounts.startCover(h))
+		cover := n.accounts.startCover(h)
+		cover.IsJob = r.isProgramJob() && !r.Options.Shared // a power cut may leave only this, after the job has started
+		n.records.addChanges(cover)
 		stored.covered = append(stored.covered, h.lease)
 	}
 	n.records.writeAndContinue(stored)

@@ -77,7 +77,7 @@ func (n *interruptions) markJob(r *request) {
 	for _, member := range r.listJob() {
 		for _, h := range member.holds {
 			if h.stage.isHeld() {
-				n.markLease(h.lease, member.hasStartedCLIJob() && !h.isExemptFromDefaultBlock())
+				n.markLease(h.lease, member.hasStartedJob() && !h.isExemptFromDefaultBlock())
 			}
 		}
 	}
@@ -89,26 +89,33 @@ func (h *hold) isExemptFromDefaultBlock() bool {
 	return h.term.Grant.Shared || h.term.SupersededBy != ""
 }
 
-// hasStartedCLIJob reports whether r is of `forgeyard run` or `forgeyard acquire`, and its job may have started. The
-// former names its command before it starts it, and the latter returns only after it has detached the hold.
-func (r *request) hasStartedCLIJob() bool {
+// isProgramJob reports whether r is of a job in Go, Python or HTTP, which starts with its grant. A controller is no
+// job, because its next pass repairs what it has left.
+func (r *request) isProgramJob() bool { return !r.FromCLI && !r.IsController }
+
+// hasStartedJob reports whether r, which is held, is of a job that may have started. `forgeyard run` names its command
+// before it starts it, and `forgeyard acquire` returns only after it has detached the hold.
+func (r *request) hasStartedJob() bool {
+	if !r.FromCLI {
+		return r.isProgramJob()
+	}
 	hasNamedCommand := r.Binding.Work != "" || r.wasRun
-	return r.FromCLI && (hasNamedCommand || r.isDetached())
+	return hasNamedCommand || r.isDetached()
 }
 
-// markLease notes that a job under a lease was interrupted. Several holds can share the lease, and one from the CLI
+// markLease notes that the work under a lease was interrupted. Several holds can share the lease, and one of a job
 // is enough.
-func (n *interruptions) markLease(id string, fromCLI bool) {
+func (n *interruptions) markLease(id string, isJob bool) {
 	c := n.accounts.covers[id]
 	c.Interrupted = true
-	c.FromCLI = c.FromCLI || fromCLI
+	c.IsJob = c.IsJob || isJob
 	n.updateCover(id, c)
 }
 
 func (n *interruptions) unmarkLease(id string) {
 	c := n.accounts.covers[id]
 	c.Interrupted = false
-	c.FromCLI = false
+	c.IsJob = false
 	n.updateCover(id, c)
 }
 

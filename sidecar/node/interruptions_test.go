@@ -276,37 +276,64 @@ func TestWork_CountsAsKilledOnlyIfItsEndWasSeen(t *testing.T) {
 
 func withCLI(r *node.Request) { r.FromCLI = true }
 
-func TestInterruption_SaysWhetherAJobOfTheCLIHasStarted(t *testing.T) {
+func withController(r *node.Request) { r.IsController = true }
+
+func TestInterruption_SaysWhetherAJobHasStarted(t *testing.T) {
 	t.Parallel()
 	command := node.Binding{Stream: true, Work: "deploy", Supervised: true}
+	run := []requestOption{withCLI}
 	for _, tt := range []struct {
 		name     string
-		fromCLI  bool
+		options  []requestOption
 		bindings []node.Binding
 		want     bool
 	}{
-		{"a run", true, []node.Binding{command}, true},
-		{"a run whose command has ended", true, []node.Binding{command, {Stream: true}}, true},
-		{"a run with a command elsewhere", true, []node.Binding{{Stream: true, Work: "deploy"}}, true},
-		{"an acquire", true, []node.Binding{{Detach: time.Hour}}, true},
-		{"a run that has not named its command", true, nil, false},
-		{"a library", false, []node.Binding{command}, false},
+		{"a run", run, []node.Binding{command}, true},
+		{"a run whose command has ended", run, []node.Binding{command, {Stream: true}}, true},
+		{"a run with a command elsewhere", run, []node.Binding{{Stream: true, Work: "deploy"}}, true},
+		{"an acquire", run, []node.Binding{{Detach: time.Hour}}, true},
+		{"a run that has not named its command", run, nil, false},
+		{"a run that names the kind controller", []requestOption{withCLI, withController}, []node.Binding{command}, true},
+		{"a program", nil, nil, true},
+		{"a controller", []requestOption{withController}, []node.Binding{command}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			b := setup(t)
-			key, _ := b.acquireWith(func(r *node.Request) { r.FromCLI = tt.fromCLI })
+			key, _ := b.acquireWith(tt.options...)
 			for _, binding := range tt.bindings {
 				b.applyEvent(node.Attach{Hold: key, Binding: binding})
 			}
 			b.applyEvent(node.Release{Hold: key, Ending: cancelledEnding})
 			receipt := b.takeReceipt()
 			require.True(t, receipt.Interrupted)
-			require.Equal(t, tt.want, receipt.FromCLI)
+			require.Equal(t, tt.want, receipt.IsJob)
 		})
 	}
 }
 
-func TestInterruption_OfAReplacedJobIsNotReportedAsOfTheCLI(t *testing.T) {
+func TestInterruption_KeepsItsKindOfHolderThroughARestart(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name   string
+		option requestOption
+		want   bool
+	}{
+		{"a program", func(*node.Request) {}, true},
+		{"a controller", withController, false},
+		{"a run that has not named its command", withCLI, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			b := setup(t)
+			key, l := b.acquireWith(tt.option)
+			b.stored.Covers = []node.Cover{b.covers[l.ID]}
+			b.restartWith(l)
+			b.applyEvent(node.Release{Hold: key, Ending: cancelledEnding})
+			require.Equal(t, tt.want, b.takeReceipt().IsJob)
+		})
+	}
+}
+
+func TestInterruption_OfAReplacedJobIsNotReportedAsOfAJob(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	key, l := b.acquireWith(withCLI, withDetach)
@@ -314,27 +341,27 @@ func TestInterruption_OfAReplacedJobIsNotReportedAsOfTheCLI(t *testing.T) {
 	b.applyEvent(node.Release{Hold: key, Ending: cancelledEnding})
 	receipt := b.takeReceipt()
 	require.True(t, receipt.Interrupted)
-	require.False(t, receipt.FromCLI)
+	require.False(t, receipt.IsJob)
 }
 
-func TestInterruption_OfAnAcquireCountsWhenItsStepIsALibrary(t *testing.T) {
+func TestInterruption_OfAnAcquireCountsWhenItsStepIsAController(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	acquire, _ := b.acquireWith(withCLI, withDetach)
-	b.applyEvent(node.Release{Hold: b.startWith(withParent(acquire)), Ending: cancelledEnding})
+	b.applyEvent(node.Release{Hold: b.startWith(withParent(acquire), withController), Ending: cancelledEnding})
 	b.applyEvent(node.Release{Hold: acquire})
-	require.True(t, b.takeReceipt().FromCLI)
+	require.True(t, b.takeReceipt().IsJob)
 }
 
-func TestInterruption_OfARunCountsWhenALibraryHoldsItsLease(t *testing.T) {
+func TestInterruption_OfARunCountsWhenAControllerHoldsItsLease(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	program, _ := b.acquireWith()
+	program, _ := b.acquireWith(withController)
 	run := b.startWith(withParent(program), withCLI)
 	b.applyEvent(node.Attach{Hold: run, Binding: node.Binding{Stream: true, Work: "deploy"}})
 	b.applyEvent(node.Release{Hold: run, Ending: cancelledEnding})
 	b.applyEvent(node.Release{Hold: program})
-	require.True(t, b.takeReceipt().FromCLI)
+	require.True(t, b.takeReceipt().IsJob)
 }
 
 func TestInterruption_WithoutAWriteIsNoneInAnAccount(t *testing.T) {

@@ -314,7 +314,7 @@ type ResultCommand struct {
 	PlannedEndIn *time.Duration
 	// Interrupted belongs to Ordinal and ResetFailed. It says that the job did not end by itself.
 	Interrupted bool
-	FromCLI     bool // as in lease.Quiescence
+	IsJob       bool // as in lease.Quiescence
 }
 
 // lateResultCommand repeats the ordinal, the failed reset and the interruption of a release that came late or was lost.
@@ -323,7 +323,7 @@ type lateResultCommand struct {
 	ordinal     uint64
 	resetFailed string
 	interrupted bool
-	fromCLI     bool
+	isJob       bool
 	generation  epoch.Generation // the generation that the node knew when it sent this
 }
 
@@ -333,7 +333,7 @@ func (c lateResultCommand) toCommand() Command {
 		Ordinal:     c.ordinal,
 		ResetFailed: c.resetFailed,
 		Interrupted: c.interrupted,
-		FromCLI:     c.fromCLI,
+		IsJob:       c.isJob,
 	}
 	return Command{lateResult: &c, Result: &result}
 }

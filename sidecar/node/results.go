@@ -78,7 +78,7 @@ func (n *results) storeInterruption(id string) {
 	r := n.resultOf(id, c.Scope, c.Epoch)
 	if !r.Interrupted {
 		r.Interrupted = true
-		r.FromCLI = c.FromCLI
+		r.IsJob = c.IsJob
 		n.putResult(r)
 	}
 }
@@ -199,7 +199,7 @@ func (n *results) sendIfUnrecorded(id string) {
 		ordinal:     r.Ordinal,
 		resetFailed: r.ResetFailed,
 		interrupted: r.Interrupted,
-		fromCLI:     r.FromCLI,
+		isJob:       r.IsJob,
 		generation:  n.generation,
 	}
 	n.session.sendCommand(c.toCommand())

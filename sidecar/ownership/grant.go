@@ -30,6 +30,7 @@ type Grant struct {
 
 	Warning    string // for the user: see lease.Lease.Warning
 	SkipsReset bool   // no reset hook runs at the release
+	IsUntied   bool   // as lease.Lease.IsOfUntiedDevice
 	Shared     bool   // as lease.Lease.IsShared: an ordinary lease can follow at once, however this one ends
 }
 
@@ -45,7 +46,13 @@ func FormatHeldScope(name string, token epoch.Epoch) string {
 }
 
 func GrantOf(l lease.Lease) Grant {
-	g := Grant{Labels: l.Labels, Warning: l.Warning(), SkipsReset: l.SkipsReset(), Shared: l.IsShared()}
+	g := Grant{
+		Labels:     l.Labels,
+		Warning:    l.Warning(),
+		SkipsReset: l.SkipsReset(),
+		IsUntied:   l.IsOfUntiedDevice(),
+		Shared:     l.IsShared(),
+	}
 	switch {
 	case l.Exclusive:
 		g.Fence = FenceToken

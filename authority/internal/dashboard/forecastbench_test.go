@@ -135,6 +135,7 @@ func (b *forecastBench) reserve(r operator.ReservationRequest) {
 	r.CommandID = ulid.Make().String()
 	r.On = benchScope
 	r.Why = "the sale"
+	r.IsNew = true
 	a, _, err := b.Operator.CreateReservation(b.t.Context(), replicatest.Admin(), r)
 	require.NoError(b.t, err)
 	require.Equal(b.t, lease.Done, a.Code, a.Detail)

@@ -28,6 +28,11 @@ type freezeData struct {
 	Lack     *missingRole
 }
 
+// NamesUnusedScope reports whether the pattern is one name, which no job has used.
+func (d *freezeData) NamesUnusedScope() bool {
+	return d.Pattern != "" && !strings.Contains(d.Pattern, "*") && d.Matches.Total == 0
+}
+
 func (d *Dashboard) showFreezeForm(r *request) (_ view, err error) {
 	data := &freezeData{}
 	v := view{Template: "freeze", Nav: "reservations", Data: data}
@@ -85,7 +90,15 @@ func withOwnerDisplayNames(text string) string {
 
 func (r *request) parseFreezeForm() (operator.ReservationRequest, error) {
 	from, until, err := r.parsePeriodFields("until")
-	return operator.ReservationRequest{CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.scopePatternField(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until}, err
+	return operator.ReservationRequest{
+		CommandID: r.Value("command"),
+		Kind:      reservation.Freeze,
+		On:        r.scopePatternField(),
+		Why:       r.Value("reason"),
+		StartsAt:  from,
+		ExpiresAt: until,
+		IsNew:     r.Value("new") != "",
+	}, err
 }
 
 // submitFreeze freezes only the pattern and the times that its preview has shown.

@@ -58,6 +58,10 @@ func (p *Policies) CheckListed(pattern string, mayShow func(entry string) bool) 
 	return p.current.Load().checkListed(pattern, mayShow)
 }
 
+func (p *Policies) ListsByName(s scope.Scope) bool {
+	return slices.Contains(p.current.Load().config.Scopes, s.String())
+}
+
 func (p *Policies) LongestDelay() time.Duration {
 	longest := p.timing.LockDelay
 	for _, r := range p.Rules() {

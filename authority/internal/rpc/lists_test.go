@@ -56,6 +56,7 @@ func (b *bench) freezeFor(pattern, why string) {
 		CommandId: ulid.Make().String(),
 		Kind:      "freeze",
 		On:        pattern,
+		New:       true,
 		Why:       why,
 		Last:      durationpb.New(time.Minute),
 	})

@@ -16,7 +16,7 @@ def put_plan(prod: forgeyard.Hold, plan: bytes) -> None:
 
 def reconcile() -> None:
     # patient also waits while the scope is blocked, for example until a probe has reopened it.
-    with forgeyard.hold("acme/environment:prod", wait=600, patient=True) as prod:
+    with forgeyard.hold("acme/environment:prod", wait=600, patient=True, holder="controller:plans") as prod:
         # The success of the same request under the same lease settles the earlier attempts.
         for _ in range(3):
             try:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
@@ -43,7 +44,7 @@ func reconcileUnderLease(ctx context.Context, sidecar *client.Client, prefix str
 	if err != nil {
 		return err
 	}
-	hold, err := sidecar.Acquire(ctx, s, client.Wait(time.Minute))
+	hold, err := sidecar.Acquire(ctx, s, client.Wait(time.Minute), client.As(lease.HolderController, "objects"))
 	if err != nil {
 		return err
 	}

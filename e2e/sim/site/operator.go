@@ -144,7 +144,7 @@ func (p *Operator) ForceRelease(v story.ForceRelease) {
 const longFreeze = 20 * 24 * time.Hour
 
 func (p *Operator) freezeScopes(v story.FreezeScopes) {
-	request := inmemory.ReservationRequest{Kind: reservation.Freeze, On: v.Pattern, For: longFreeze}
+	request := inmemory.ReservationRequest{Kind: reservation.Freeze, On: v.Pattern, For: longFreeze, IsNew: true}
 	if v.In > 0 {
 		request.StartsAt = p.site.database.now().Add(v.In)
 	}

@@ -137,7 +137,7 @@ func (o *outage) runSuccessors() {
 func (o *outage) restoreAuthority() {
 	const store = "/var/lib/forgeyard-authority/store"
 	o.run("forgeyard-authority", "backup", "-c", authorityConfig, backupFile)
-	o.run("forgeyard", "freeze", "acme/environment:other", "--until", "1h", "--reason", "later")
+	o.run("forgeyard", "freeze", "acme/environment:other", "--new", "--until", "1h", "--reason", "later")
 	require.NoError(o.t, o.authority.Stop())
 	require.NoError(o.t, os.RemoveAll(store))
 	o.run("install", "-D", "-m", "600", backupFile, store+"/authority.db")

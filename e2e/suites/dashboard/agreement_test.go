@@ -159,7 +159,7 @@ func (a agreementStack) freezeATimedBlock(b *browser) {
 	require.NoError(a.t, waiter.Start())
 	a.t.Cleanup(func() { _ = waiter.Process.Kill(); _ = waiter.Wait() })
 	a.waitForOutput("hotfix", "waiters")
-	a.mustRun("freeze", prod, "--for", "2h", "--reason", "the sale")
+	a.mustRun("freeze", prod, "--new", "--for", "2h", "--reason", "the sale")
 
 	promisesTheBlocksEnd := regexp.MustCompile(`reopens (by itself )?in about (2\d|30) min`)
 	for name, path := range map[string]string{"first-page": "/", "scope": scopePage(prod), "job": "/find?q=hotfix"} {

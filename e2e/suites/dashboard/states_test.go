@@ -67,7 +67,7 @@ func inEveryState(t *testing.T) *stack {
 	s.mustRun("reconcile", claimed, "--reason", "looking")
 	s.mustRun("drain", drained, "--cause", "other", "--note", "no cable")
 	s.mustRun("reserve", pool, "--from", "2h", "--for", "1h")
-	s.mustRun("freeze", frozen, "--until", "2h", "--reason", "sale")
+	s.mustRun("freeze", frozen, "--new", "--until", "2h", "--reason", "sale")
 	s.startJob(node, "run:two-units", pool, "--units", "2")
 	s.acquireScopes(node, "run:one-unit", pool, prod)
 	s.acquireScopes(node, "run:left", sideways)

@@ -246,7 +246,7 @@ func TestDev_PrintedCommandsBypassAnotherInstallation(t *testing.T) {
 	require.Len(t, s.puts, 2)
 	require.Empty(t, productionService.puts)
 
-	n.requireSuccess(export + "; forgeyard freeze acme/environment:prod --until 1h --reason test")
+	n.requireSuccess(export + "; forgeyard freeze acme/environment:prod --new --until 1h --reason test")
 	production.requireSuccess(deploy)
 }
 

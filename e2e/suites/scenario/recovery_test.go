@@ -247,7 +247,7 @@ func TestFC51_TheReplicaWritesAgainWhatALaggingStandbyLacks(t *testing.T) {
 	standby.Kill() // it follows no more
 	m.release(m.a, ended)
 	lost := m.acquireAndWrite(m.b, "acme/environment:lost")
-	out, err := m.runForgeyard("concurrency", "freeze", "acme/environment:frozen", "--until", "1h", "--reason", "audit")
+	out, err := m.runForgeyard("concurrency", "freeze", "acme/environment:frozen", "--new", "--until", "1h", "--reason", "audit")
 	require.NoError(t, err, "%s", out)
 	before := m.readGeneration()
 

@@ -87,7 +87,7 @@ func TestAJobThatWaitedDuringAHandoverRunsAtTheNewSite(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
 		const frozen = "acme/environment:eu-rome"
 		m, holder := w.newMachine(), w.east.startHolder(paris)
-		w.east.retryCommand("concurrency", "freeze", frozen, "--until", "1h", "--reason", "holiday")
+		w.east.retryCommand("concurrency", "freeze", frozen, "--new", "--until", "1h", "--reason", "holiday")
 		before := m.startScript("forgeyard run --scope " + paris + " --wait 2m" + tellSocket)
 		before.waitForLine("is held by")
 		parked := m.startScript("forgeyard run --site east --scope " + frozen + " --patient --wait 2m -- true")

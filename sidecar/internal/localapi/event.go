@@ -87,6 +87,7 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 		e.DeadlineIn = remainingDuration(t.Deadline, now)
 		e.KillAtBoottime, e.DeadlineAtBoottime = int64(t.KillAt), int64(t.Deadline)
 		e.Fence, e.Warning = string(t.Grant.Fence), t.Grant.Warning
+		e.UntiedDevice = t.Grant.IsUntied
 		for _, slot := range t.Grant.Slots.List() {
 			e.Slots = append(e.Slots, int32(slot))
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
 
@@ -227,9 +228,10 @@ func mayBlockWarning(x Explanation) string {
 	return mayBlock + "."
 }
 
-// formatFencedRun returns a command line that fences a job on the scope, and that its policy accepts.
+// formatFencedRun returns a command line that stops the stale writes of a job on the scope, and that its policy accepts.
 func formatFencedRun(x Explanation) string {
-	if x.Scope.Kind().Deploys() && !x.Policy.ConfinedOnly {
+	needsNoFlag := x.Scope.Kind().Deploys() || x.Scope.Kind() == scope.Device
+	if needsNoFlag && !x.Policy.ConfinedOnly {
 		return fmt.Sprintf("forgeyard run --scope %s -- <command>", x.Scope)
 	}
 	return fmt.Sprintf("forgeyard run --confine --scope %s -- <command>", x.Scope)

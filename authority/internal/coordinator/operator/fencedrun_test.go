@@ -18,6 +18,7 @@ func TestFormatFencedRun_AddsConfineOnlyWhereItIsNeeded(t *testing.T) {
 	}{
 		{"acme/environment:prod", lease.Policy{}, "forgeyard run --scope acme/environment:prod -- <command>"},
 		{"acme/environment:prod", lease.Policy{ConfinedOnly: true}, "forgeyard run --confine --scope acme/environment:prod -- <command>"},
+		{"acme/device:board", lease.Policy{}, "forgeyard run --scope acme/device:board -- <command>"},
 		{"acme/custom:report", lease.Policy{}, "forgeyard run --confine --scope acme/custom:report -- <command>"},
 	} {
 		parsed, err := scope.Parse(c.scope)

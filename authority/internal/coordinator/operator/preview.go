@@ -329,7 +329,7 @@ func (c *Coordinator) PreviewPrioritize(ctx context.Context, p access.Operator, 
 // the reservation starts later.
 func (c *Coordinator) PreviewReservation(ctx context.Context, p access.Operator, r ReservationRequest) (Preview, error) {
 	r.Why = cmp.Or(r.Why, previewText)
-	want, on, err := c.checkReservation(p, r)
+	want, on, err := c.checkReservation(ctx, p, r)
 	if err != nil {
 		return Preview{}, err
 	}

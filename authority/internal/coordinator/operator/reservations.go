@@ -36,11 +36,13 @@ type ReservationRequest struct {
 	StartsAt  time.Time // zero: now
 	ExpiresAt time.Time
 	For       time.Duration // instead of ExpiresAt
+	// IsNew lets a freeze name a scope that is not known yet.
+	IsNew bool
 }
 
 // CreateReservation makes the reservation, freeze or drain, or says what is in the way.
 func (c *Coordinator) CreateReservation(ctx context.Context, p access.Operator, r ReservationRequest) (lease.Answer, bool, error) {
-	want, on, err := c.checkReservation(p, r)
+	want, on, err := c.checkReservation(ctx, p, r)
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
@@ -80,7 +82,7 @@ func (c *Coordinator) buildReserveAction(p access.Operator, on scope.Scope, want
 }
 
 // checkReservation checks rights and values, and returns the reservation with its scope.
-func (c *Coordinator) checkReservation(p access.Operator, r ReservationRequest) (want reservation.Reservation, on scope.Scope, err error) {
+func (c *Coordinator) checkReservation(ctx context.Context, p access.Operator, r ReservationRequest) (want reservation.Reservation, on scope.Scope, err error) {
 	if err := checkAnyReserveRole(p); err != nil {
 		return want, on, err
 	}
@@ -95,7 +97,35 @@ func (c *Coordinator) checkReservation(p access.Operator, r ReservationRequest) 
 		return want, on, err
 	}
 	mayRead := func(entry string) bool { return p.MayOn(access.Read, entry) == nil }
-	return want, on, translatePolicyError(c.core.CheckPatternListed(want.On, mayRead))
+	if err := c.core.CheckPatternListed(want.On, mayRead); err != nil {
+		return want, on, translatePolicyError(err)
+	}
+	if want.Kind == reservation.Freeze && !r.IsNew {
+		return want, on, c.checkKnownScope(ctx, want.On)
+	}
+	return want, on, nil
+}
+
+// checkKnownScope refuses a name that is probably misspelt, because its freeze would leave the real scope open.
+func (c *Coordinator) checkKnownScope(ctx context.Context, pattern string) error {
+	if strings.Contains(pattern, "*") {
+		return nil
+	}
+	s, err := input.ParseScope("on", pattern)
+	if err != nil {
+		return err
+	}
+	isListed := c.cfg.Policies.ListsByName(s) || c.core.Inventory().Find(s) != nil
+	isOfOtherSite := c.checkPatternOwnedHere(pattern) != nil // the rule then names that site
+	if isListed || isOfOtherSite {
+		return nil
+	}
+	records, err := c.cfg.Store.RecordsOf(ctx, []scope.Scope{s})
+	if err != nil || len(records) > 0 {
+		return err
+	}
+	return &input.Error{Field: "on", Value: pattern, Problem: "no job has used this scope, and it is not listed, so nothing was frozen. " +
+		"Check the spelling with `forgeyard scopes`. If the scope is new, add --new"}
 }
 
 func (r ReservationRequest) toReservation(p access.Operator) (reservation.Reservation, error) {

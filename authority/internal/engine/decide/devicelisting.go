@@ -105,14 +105,18 @@ func listingInUse(rec lease.Record, held []lease.Lease) string {
 }
 
 // addListing copies the listing of a device into its grant. If the grant continues an earlier use, the listing
-// comes from that use, and otherwise from the inventory.
+// comes from that use, and otherwise from the inventory. It also marks the grant of an untied device.
 func (s *txDevices) addListing(f lease.Facts, ch *lease.Change, granted *lease.Lease) {
 	sc := granted.Scope
 	if sc.Kind() != scope.Device || device.IsQueue(sc) {
 		return
 	}
+	d := s.inventory.Find(sc)
+	if !d.IsTiedTo(granted.Node) {
+		markGrant(ch, granted, lease.Lease.MarkUntied)
+	}
 	listing := s.listingInUseOf(sc)
-	if d := s.inventory.Find(sc); d != nil && listing == "" {
+	if d != nil && listing == "" {
 		s.requireSurvey(f, d)
 		listing = s.inventory.ListingOf(sc)
 	}

@@ -40,6 +40,14 @@ func (d *Device) isReachable(node string) bool {
 	return len(d.Nodes) == 0 || slices.ContainsFunc(d.Nodes, func(pattern string) bool { return scope.Match(pattern, node) })
 }
 
+// IsTiedTo reports whether the inventory lists d for this node alone, by its whole name. d may be nil.
+func (d *Device) IsTiedTo(node string) bool {
+	if d == nil || len(d.Nodes) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(d.Nodes, func(pattern string) bool { return pattern != node })
+}
+
 // FitsAnySelector reports whether d matches a selector of w.
 func (d *Device) FitsAnySelector(w waitqueue.Waiter) bool {
 	return slices.ContainsFunc(w.Devices, func(a waitqueue.DeviceRequest) bool { return a.Wanted().Matches(d.Labels) })

@@ -53,6 +53,7 @@ func (s *ConcurrencyService) CreateReservation(ctx context.Context, r *pb.Create
 		StartsAt:  wire.FromTime(r.GetStartsAt()),
 		ExpiresAt: wire.FromTime(r.GetExpiresAt()),
 		For:       r.GetLast().AsDuration(),
+		IsNew:     r.GetNew(),
 	})
 	made, err := s.reservationOrRefusal(r.GetOn(), a, replayed, err)
 	if err != nil {

@@ -4142,17 +4142,19 @@ func (x *ListReservationsResponse) GetTotal() int32 {
 }
 
 type CreateReservationRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	CommandId     string                 `protobuf:"bytes,1,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // A ULID that names the command. In JSON, the header Idempotency-Key can replace it.
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                            // units, freeze or drain. The default is units.
-	On            string                 `protobuf:"bytes,3,opt,name=on,proto3" json:"on,omitempty"`                                // A scope. A freeze can have a pattern of scopes of one tenant.
-	Units         int32                  `protobuf:"varint,4,opt,name=units,proto3" json:"units,omitempty"`                         // The number of units. The default is 1.
-	Owner         string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`                          // Whom the units are for. The default is the caller.
-	Why           string                 `protobuf:"bytes,6,opt,name=why,proto3" json:"why,omitempty"`                              // The reason, for people.
-	Cause         string                 `protobuf:"bytes,7,opt,name=cause,proto3" json:"cause,omitempty"`                          // The cause of a drain: maintenance, unhealthy, retired or other.
-	StartsAt      *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=starts_at,json=startsAt,proto3" json:"starts_at,omitempty"`    // The default is now.
-	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	Last          *durationpb.Duration   `protobuf:"bytes,10,opt,name=last,proto3" json:"last,omitempty"` // How long it lasts. Send either this or expires_at.
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	CommandId string                 `protobuf:"bytes,1,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // A ULID that names the command. In JSON, the header Idempotency-Key can replace it.
+	Kind      string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                            // units, freeze or drain. The default is units.
+	On        string                 `protobuf:"bytes,3,opt,name=on,proto3" json:"on,omitempty"`                                // A scope. A freeze can have a pattern of scopes of one tenant.
+	Units     int32                  `protobuf:"varint,4,opt,name=units,proto3" json:"units,omitempty"`                         // The number of units. The default is 1.
+	Owner     string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`                          // Whom the units are for. The default is the caller.
+	Why       string                 `protobuf:"bytes,6,opt,name=why,proto3" json:"why,omitempty"`                              // The reason, for people.
+	Cause     string                 `protobuf:"bytes,7,opt,name=cause,proto3" json:"cause,omitempty"`                          // The cause of a drain: maintenance, unhealthy, retired or other.
+	StartsAt  *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=starts_at,json=startsAt,proto3" json:"starts_at,omitempty"`    // The default is now.
+	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	Last      *durationpb.Duration   `protobuf:"bytes,10,opt,name=last,proto3" json:"last,omitempty"` // How long it lasts. Send either this or expires_at.
+	// Freezes a name without * although no job has used it, and neither policy.scopes nor the inventory lists it.
+	New           bool `protobuf:"varint,11,opt,name=new,proto3" json:"new,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4255,6 +4257,13 @@ func (x *CreateReservationRequest) GetLast() *durationpb.Duration {
 		return x.Last
 	}
 	return nil
+}
+
+func (x *CreateReservationRequest) GetNew() bool {
+	if x != nil {
+		return x.New
+	}
+	return false
 }
 
 type CreateReservationResponse struct {
@@ -5158,7 +5167,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x18ListReservationsResponse\x12I\n" +
 	"\freservations\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ReservationR\freservations\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\xd4\x02\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\xe6\x02\n" +
 	"\x18CreateReservationRequest\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x01 \x01(\tR\tcommandId\x12\x12\n" +
@@ -5172,7 +5181,8 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\n" +
 	"expires_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12-\n" +
 	"\x04last\x18\n" +
-	" \x01(\v2\x19.google.protobuf.DurationR\x04last\"d\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\x04last\x12\x10\n" +
+	"\x03new\x18\v \x01(\bR\x03new\"d\n" +
 	"\x19CreateReservationResponse\x12G\n" +
 	"\vreservation\x18\x01 \x01(\v2%.forgeyard.concurrency.v1.ReservationR\vreservation\"\xc8\x01\n" +
 	"\x17RenewReservationRequest\x12\x1d\n" +

@@ -562,8 +562,8 @@ type HoldRequest struct {
 	// then keeps it while the calling process lives. Unless a release succeeds, the caller must send returned_ticket in
 	// the end, and retry until a sidecar responds. In JSON it needs a sidecar with the ability silence-policy.
 	Ticket string `protobuf:"bytes,1045,opt,name=ticket,proto3" json:"ticket,omitempty"`
-	// The caller is `forgeyard run` or `forgeyard acquire`. If its job is interrupted, that blocks a scope with the
-	// policy reconcile. Other programs leave it unset.
+	// The caller is `forgeyard run` or `forgeyard acquire`. Its job starts only when it names its command, or
+	// detaches the hold. Other programs leave it unset.
 	FromCli bool `protobuf:"varint,1050,opt,name=from_cli,json=fromCli,proto3" json:"from_cli,omitempty"`
 	// The caller states that each TCP connection of its job passes the sidecar. Under reopen_covers: interruptions, a
 	// lost runner then gets the timed block. The job may use unix sockets, so it does not count as confined.
@@ -1091,7 +1091,9 @@ type HoldEvent struct {
 	// The lease is shared, so epoch is 0 and fence is none. It is false for a shared request inside an ordinary lease.
 	Shared bool `protobuf:"varint,1011,opt,name=shared,proto3" json:"shared,omitempty"`
 	// While it waits for more than running jobs: what stands in its way and what then happens to it, for people.
-	Forecast      string `protobuf:"bytes,1012,opt,name=forecast,proto3" json:"forecast,omitempty"`
+	Forecast string `protobuf:"bytes,1012,opt,name=forecast,proto3" json:"forecast,omitempty"`
+	// The scope is a device that the inventory does not tie to this node alone. `forgeyard run` then fences its job.
+	UntiedDevice  bool `protobuf:"varint,1013,opt,name=untied_device,json=untiedDevice,proto3" json:"untied_device,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1537,6 +1539,13 @@ func (x *HoldEvent) GetForecast() string {
 		return x.Forecast
 	}
 	return ""
+}
+
+func (x *HoldEvent) GetUntiedDevice() bool {
+	if x != nil {
+		return x.UntiedDevice
+	}
+	return false
 }
 
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
@@ -3702,7 +3711,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xa1\x14\n" +
+	"\x11_expected_version\"\xc7\x14\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -3766,7 +3775,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x10outlasts_silence\x18\xf1\a \x01(\bR\x0foutlastsSilence\x12)\n" +
 	"\rstore_failure\x18\xf2\a \x01(\tH\x03R\fstoreFailure\x88\x01\x01\x12\x17\n" +
 	"\x06shared\x18\xf3\a \x01(\bR\x06shared\x12\x1b\n" +
-	"\bforecast\x18\xf4\a \x01(\tR\bforecast\x1a;\n" +
+	"\bforecast\x18\xf4\a \x01(\tR\bforecast\x12$\n" +
+	"\runtied_device\x18\xf5\a \x01(\bR\funtiedDevice\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +

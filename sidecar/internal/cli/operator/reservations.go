@@ -153,7 +153,8 @@ func newFreezeCommand(a *cli.App) *cobra.Command {
 		Short: "Reject new runs on matching scopes until a given time",
 		Long: "Reject new runs on every scope that matches the pattern, until the freeze ends or\n" +
 			"`forgeyard unfreeze` lifts it. Current holders keep their leases. In the\n" +
-			"pattern, * stands for any characters. The tenant must be written out.",
+			"pattern, * stands for any characters. The tenant must be written out. A name\n" +
+			"without * must be that of a scope which a job has used, or which is listed.",
 		Example: "  forgeyard freeze 'acme/environment:prod-*' --until monday --reason 'no deployments until Monday'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -162,6 +163,7 @@ func newFreezeCommand(a *cli.App) *cobra.Command {
 	}
 	m.addFlags(cmd)
 	cmd.Flags().StringVar(&r.Why, "reason", "", "reason, shown to rejected runs (required)")
+	cmd.Flags().BoolVar(&r.New, "new", false, "freeze a scope that no job has used, and that is not listed")
 	_ = cmd.MarkFlagRequired("reason")
 	return cmd
 }

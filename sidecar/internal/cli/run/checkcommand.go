@@ -64,7 +64,7 @@ func (r *checkRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 		err = end.Verdict
 	}
 	if refusal := r.network.checkStarted(); refusal != nil {
-		err = &checkError{scope: hold.Scope(), why: r.flags.fence.describeError(refusal)}
+		err = &checkError{scope: hold.Scope(), why: r.network.choice.describeError(refusal)}
 	}
 	closeFiles()
 	if err == nil && end.countsAsKill(end.Code) && !runner.recordUnknownOutcome(ctx, wrap.DescribeExitCode(end.Code)) {

@@ -84,6 +84,7 @@ func (r *commandRunner) runLocalCommand() (commandEnd, error) {
 }
 
 func (r *commandRunner) startCommand(options ...func(*supervise.Spec)) (*supervise.Group, error) {
+	r.network.choice = r.network.choice.afterGrant(r.parts)
 	rules := make(chan leftover.Rules, 1)
 	go func() { rules <- leftover.ReadRules(r.findJobKind()) }()
 	if err := r.registerCommand(); err != nil {
@@ -309,5 +310,5 @@ func reportCancelEarly(c *client.Client, h *client.Hold, at time.Time) {
 
 // lacksFence reports whether a local command has a lock alone, although nobody has asked for that.
 func (r *commandRunner) lacksFence() bool {
-	return r.flags.fence == noChoice && r.remote == nil && control.FindMode() == control.Outside
+	return r.network.choice == noChoice && r.remote == nil && control.FindMode() == control.Outside
 }

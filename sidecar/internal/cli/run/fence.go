@@ -17,7 +17,7 @@ func (c fenceChoice) askedMode() control.Mode {
 	switch c {
 	case confined:
 		return control.Confined
-	case defaultFence:
+	case defaultFence, deviceFence:
 		return control.Fenced
 	case noChoice, lockOnly:
 	}
@@ -37,10 +37,16 @@ func checkSocketsArrive(socket string) error {
 }
 
 func (c fenceChoice) describeError(err error) string {
-	if c != defaultFence {
-		return "--confine: " + err.Error()
+	const lockAlone = "To run with a lock alone, which stops no stale write, add --lock-only"
+	switch c {
+	case defaultFence:
+		return fmt.Sprintf("a run that deploys needs its fence: %v. %s", err, lockAlone)
+	case deviceFence:
+		return fmt.Sprintf("a run on a device that other nodes can get needs its fence: %v. "+
+			"If the device is attached to this machine, list only this node in its `nodes`. %s", err, lockAlone)
+	case noChoice, lockOnly, confined:
 	}
-	return fmt.Sprintf("a run that deploys needs its fence: %v. To run with a lock alone, which stops no stale write, add --lock-only", err)
+	return "--confine: " + err.Error()
 }
 
 // reportConfinement tells the sidecar whether this node can fence a job, so that operators see it.

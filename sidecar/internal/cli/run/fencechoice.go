@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
 )
@@ -16,6 +17,8 @@ const (
 	noChoice fenceChoice = iota
 	lockOnly
 	defaultFence
+	// deviceFence is the default fence of a run that needs it only for a device. That is known after the grant.
+	deviceFence
 	confined
 )
 
@@ -39,6 +42,14 @@ func (f *runFlags) chooseFence(p cli.Process, isGiven func(flag string) bool) (f
 		return defaultFence, nil
 	}
 	return noChoice, nil
+}
+
+// afterGrant returns the choice for a local command that has got these scopes.
+func (c fenceChoice) afterGrant(parts []client.Part) fenceChoice {
+	if c == noChoice && slices.ContainsFunc(parts, client.Part.IsUntiedDevice) {
+		return deviceFence
+	}
+	return c
 }
 
 // deploys is false for a text that is no scope, which buildRequest refuses.

@@ -92,7 +92,7 @@ func (r *reporter) finishNotAcquired(err error) error {
 	return r.finishWithStatus(exit.Code, reasons[exit.Code], exit.Text)
 }
 
-func (r *reporter) finishNotFenced(err error) error {
-	reportConfinement(r.app.Socket, r.flags.fence, err)
-	return r.finishWithStatus(cli.ExitRefused, "cannot-confine", r.flags.fence.describeError(err))
+func (r *reporter) finishNotFenced(choice fenceChoice, err error) error {
+	reportConfinement(r.app.Socket, choice, err)
+	return r.finishWithStatus(cli.ExitRefused, "cannot-confine", choice.describeError(err))
 }

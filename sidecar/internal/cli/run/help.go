@@ -28,10 +28,11 @@ Lock and fence:
   every process that it started, has ended. If the lease is lost, the command is stopped.
 
   On an environment, infra-env, merge-target, release-channel or migration, the sidecar passes
-  each TCP connection of the command, and only while the lease is valid. Where that fence
-  cannot start, the run exits with 117. --confine is stricter: the command reaches only
-  providers. With --lock-only, and on other kinds without --confine, the run is only a lock,
-  unless the command writes to $FORGEYARD_URL_<PROVIDER>.
+  each TCP connection of the command, and only while the lease is valid. So it does on a device,
+  unless the inventory lists that for this node alone. Where that fence cannot start, the run
+  exits with 117. --confine is stricter: the command reaches only providers. With --lock-only,
+  and on other scopes without --confine, the run is only a lock, unless the command writes to
+  $FORGEYARD_URL_<PROVIDER>.
 
 The command's environment:
   FORGEYARD_SCOPE, FORGEYARD_LEASE and FORGEYARD_EPOCH have the scope, its lease and its epoch.

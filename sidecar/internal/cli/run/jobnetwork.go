@@ -176,7 +176,7 @@ func (n *jobNetwork) reportNamespaces() {
 	case confine.WouldLoseGroups():
 		n.app.Say("--confine: the job cannot give files to the further groups of its user, and sees no files of other processes in /proc, "+
 			"because %v", n.prepared.WhyNoKeeper)
-	case n.choice == defaultFence && joblog.HasReader(n.app):
+	case n.choice.askedMode() == control.Fenced && joblog.HasReader(n.app):
 		n.app.Say("fence: the job sees the files of other users as those of nobody, and no files of other processes in /proc, "+
 			"because %v", n.prepared.WhyNoKeeper)
 	}

@@ -116,7 +116,7 @@ func (f *runFlags) commandOptions() []client.Option {
 		options = append(options, client.Fenced())
 	case lockOnly:
 		options = append(options, client.LockOnly())
-	case noChoice:
+	case noChoice, deviceFence:
 	}
 	return options
 }

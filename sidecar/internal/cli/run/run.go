@@ -155,7 +155,7 @@ func (r *scopeRun) checkFence(network *jobNetwork, signals <-chan os.Signal) err
 	case takePendingSignal(signals):
 		return r.report.finishRefused(errInterrupted)
 	case err != nil:
-		return r.report.finishNotFenced(err)
+		return r.report.finishNotFenced(network.choice, err)
 	}
 	return nil
 }
@@ -188,7 +188,8 @@ func (r *scopeRun) runAndRelease(ctx context.Context, runner *commandRunner, rel
 	releaser.requestReleaseFile()
 	end, err := runner.run(ctx)
 	if err != nil {
-		return nil, r.releaseUnstarted(ctx, releaser, end, err)
+		r.releaseUnstarted(ctx, releaser, end, err)
+		return nil, r.report.finishNotStarted(runner.network.choice, err)
 	}
 	released := releaser.releaseAfterCommand(ctx, end)
 	r.report.recordRelease(released)
@@ -196,13 +197,15 @@ func (r *scopeRun) runAndRelease(ctx context.Context, runner *commandRunner, rel
 		return nil, r.report.finishLost(end.Verdict)
 	}
 	r.report.reportKeepAfterFailure(releaser.hold, end, released)
-	unfencedScopes = releaser.hold.UnfencedScopes()
-	r.reportMissingFence(unfencedScopes)
+	if runner.network.choice != deviceFence { // the sidecar knows only of a fence that the request has named
+		unfencedScopes = releaser.hold.UnfencedScopes()
+		r.reportMissingFence(unfencedScopes)
+	}
 	return unfencedScopes, r.finishAfterCommand(ctx, releaser, runner.network, end, released)
 }
 
-// releaseUnstarted ends a run whose command has not started, for the reason err.
-func (r *scopeRun) releaseUnstarted(ctx context.Context, releaser *releaser, end commandEnd, err error) error {
+// releaseUnstarted releases the hold of a run whose command has not started, for the reason err.
+func (r *scopeRun) releaseUnstarted(ctx context.Context, releaser *releaser, end commandEnd, err error) {
 	end.result.Status = lease.JobFailed
 	if r.flags.keep.despiteFailure && errors.Is(err, errInterrupted) { // a cancel keeps nothing
 		end.result = lease.JobResult{}
@@ -210,7 +213,6 @@ func (r *scopeRun) releaseUnstarted(ctx context.Context, releaser *releaser, end
 	released := releaser.release(ctx, end)
 	r.report.recordRelease(released)
 	r.report.reportKeepAfterFailure(releaser.hold, end, released)
-	return r.report.finishNotStarted(err)
 }
 
 // releaseWithoutCommand releases a grant that the run cannot use.

@@ -201,7 +201,7 @@ func (r *reporter) finishWaitTimeout(err error, scope string) error {
 }
 
 // finishNotStarted maps what happened between the grant and the start of the command to its code.
-func (r *reporter) finishNotStarted(err error) error {
+func (r *reporter) finishNotStarted(choice fenceChoice, err error) error {
 	var lost *client.LostError
 	var superseded *client.SupersededError
 	var refused *confine.RefusedError
@@ -212,7 +212,7 @@ func (r *reporter) finishNotStarted(err error) error {
 	case errors.Is(err, errInterrupted):
 		return r.finishRefused(err)
 	case errors.As(err, &refused):
-		return r.finishNotFenced(refused)
+		return r.finishNotFenced(choice, refused)
 	case errors.As(err, &lost):
 		return r.finishLost(err)
 	case errors.As(err, &superseded):

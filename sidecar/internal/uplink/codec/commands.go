@@ -57,7 +57,7 @@ func ToCommand(c node.Command, nodeName string) (*pb.Command, error) {
 			UnknownEffects: int32(c.Account.Unknown),
 			Left:           wire.ToEffects(c.Account.Left, nodeName),
 			Interrupted:    c.Account.Interrupted,
-			FromCli:        c.Account.FromCLI,
+			FromCli:        c.Account.IsJob,
 		}}
 	case c.Result != nil:
 		out.Action = &pb.Command_Result{Result: toLeaseResult(*c.Result)}
@@ -102,7 +102,7 @@ func toRelease(r node.ReleaseCommand, nodeName string) *pb.Release {
 		ExitCode:       int32(r.Result.ExitCode),
 		Interruption:   string(r.Result.Interruption),
 		Interrupted:    r.Interrupted,
-		FromCli:        r.FromCLI,
+		FromCli:        r.IsJob,
 		SentNoWrite:    r.SentNoWrite,
 	}
 	if r.SentWrites.Known {
@@ -117,7 +117,7 @@ func toLeaseResult(r node.ResultCommand) *pb.LeaseResult {
 		Ordinal:     r.Ordinal,
 		ResetFailed: r.ResetFailed,
 		Interrupted: r.Interrupted,
-		FromCli:     r.FromCLI,
+		FromCli:     r.IsJob,
 		Survivors:   r.Survivors,
 	}
 	if r.PlannedEndIn != nil {
