@@ -276,7 +276,7 @@ func resendFreeze(o *twoOperators) {
 }
 
 func resendLift(o *twoOperators) {
-	o.mustRun("freeze", prod, "--for", "2h", "--reason", "sale")
+	o.mustRun("freeze", prod, "--new", "--for", "2h", "--reason", "sale")
 	open := func(v visitor) *web.Page { return v.click(v.waitForText("/reservations", "sale"), "Lift") }
 	o.resend(resentForm{open: open, button: "Lift the freeze", textField: "reason"})
 }
