@@ -24,6 +24,11 @@ func containerGuards() []mutant {
 			confineTest + "TestSocketCall_Kills"},
 		{"the run opens a unix socket, and not the sidecar", forwardFolder + "jobroute.go", "return w.dialWithJobRights(ctx)", "return w.dialFromSidecar(ctx, w.address, control)",
 			forwardTest + "TestJobSocket_NeverUsesTheRights"},
+		{"the default fence covers the usual sockets", confineFolder + "socketrelay.go", "return r.coversUsualSockets() && r.isServedOutside(path)", "return false",
+			confineTest + "TestPlanUsualCovers"},
+		{"a socket of other scopes does not pass as unlisted", forwardFolder + "socketcaller.go", " && len(tables.sockets.listMatches(holds, paths)) == 0 {", " {",
+			forwardTest + "TestJobSocket_OfOtherScopes"},
+		{"the sidecar lends no rights at an unlisted socket", foreground, "return !w.isUnlistedSocket || ", "return true || ", forwardTest + "TestMayKillWithRights"},
 	}
 }
 

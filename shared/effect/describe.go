@@ -29,8 +29,9 @@ func (e Effect) Name() string {
 	// The provider of a connection with an address covers many hosts, so its name would only mislead.
 	address, isConnect := strings.CutPrefix(e.Operation, ConnectOperation+" ")
 	host, isSSH := strings.CutSuffix(address, sshPort)
+	hasAddress := strings.Contains(address, ":") || strings.HasPrefix(address, "/")
 	switch {
-	case !isConnect || !strings.Contains(address, ":"):
+	case !isConnect || !hasAddress:
 		return formatName(e.Operation) + " at " + formatName(e.Provider)
 	case isSSH:
 		return "ssh to " + formatName(host)

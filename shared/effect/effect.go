@@ -125,7 +125,7 @@ type UnknownCause string
 // The causes. A later release may add some: treat them as CauseOther.
 const (
 	CauseNoResponse UnknownCause = "no-response" // the only attempt of a write was sent, and got no response
-	CauseConnection UnknownCause = "connection"  // a raw connection did not end cleanly
+	CauseConnection UnknownCause = "connection"  // a raw connection did not end cleanly, or a container whose engine is no provider
 	CauseContainer  UnknownCause = "container"   // a container or an exec in the foreground was not seen to finish
 	CauseOther      UnknownCause = "other"
 

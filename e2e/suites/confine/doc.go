@@ -39,6 +39,9 @@
 //   - A container starts with the option that its refusal names (TestDockerOptions).
 //   - A container in the foreground ends with its lease or blocks the scope, and ordinary uses of Docker leave it
 //     free (TestForeground_EndsWithTheLeaseOrBlocksTheScope, TestForeground_OrdinaryUsesLeaveTheScopeFree).
+//   - Without a flag and a provider, no stale write reaches Postgres, a container ends with its lease and gets the timed
+//     block, and healthy jobs behave the same (TestUsualSockets_NoStaleWriteReachesPostgres, TestUsualSockets_OfDocker,
+//     TestUsualSockets_AHealthyJobDoesNotNoticeTheCoverOfPostgres).
 //   - Many connections at once all succeed, and leave nothing behind (TestManyConnections).
 //   - With the recipe of docs/guides/remote-work.md, Postgres ends the statement of a cancelled job
 //     (TestPostgresRecipe_EndsTheStatementOfACancelledJob, TestPostgresRecipe_EndsTheStatementAfterANetworkFailure).

@@ -29,6 +29,10 @@ func enterEngine(t *testing.T, providers ...string) *engine {
 	if m == nil {
 		return nil
 	}
+	return m.startEngineWithApp()
+}
+
+func (m *machine) startEngineWithApp() *engine {
 	e := m.startDocker()
 	e.run("sh", "-ec", importBox)
 	e.run("chgrp", "web", engineSocket)
@@ -107,11 +111,9 @@ func (j *dockerJob) restartSidecar(stop func() error) {
 // listEnds returns the ways in which a job loses its tool.
 func listEnds() map[string]func(*dockerJob) {
 	return map[string]func(*dockerJob){
-		"cancel":     (*dockerJob).cancel,
-		"killed run": func(j *dockerJob) { require.NoError(j.t, syscall.Kill(j.PID(), syscall.SIGKILL)) },
-		"force release": func(j *dockerJob) {
-			j.run("sh", "-ec", `forgeyard force-release $0 --reason hangs --epoch "$(forgeyard explain $0 -o json | jq -r 'first(.. | .epoch? // empty)')"`, j.scope)
-		},
+		"cancel":          (*dockerJob).cancel,
+		"killed run":      func(j *dockerJob) { require.NoError(j.t, syscall.Kill(j.PID(), syscall.SIGKILL)) },
+		"force release":   func(j *dockerJob) { j.forceRelease(j.scope) },
 		"stopped sidecar": func(j *dockerJob) { j.restartSidecar(j.sidecar.StopAtOnce) },
 		"killed sidecar":  func(j *dockerJob) { j.restartSidecar(j.sidecar.Kill) },
 	}

@@ -47,9 +47,11 @@ const (
 	freePolicy      scopePrefix = "acme/environment:free-"
 	perEffectPolicy scopePrefix = "acme/environment:confirmed-"
 	servicePolicy   scopePrefix = "acme/environment:service-"
+	timedPolicy     scopePrefix = "acme/environment:timed-"
 
 	policyRules = `[{match: "` + string(freePolicy) + `*", on_unclean_end: free}, ` +
 		`{match: "` + string(servicePolicy) + `*", reopen_covers: connections}, ` +
+		`{match: "` + string(timedPolicy) + `*", reopen_after: 1h}, ` +
 		`{match: "` + string(perEffectPolicy) + `*", on_unclean_end: reconcile, confirm: per-effect}]`
 )
 

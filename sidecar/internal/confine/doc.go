@@ -23,6 +23,9 @@
 // with the ids of the caller, and passes both sockets to the sidecar. So SO_PEERCRED shows the daemon the job's user
 // and the run's process, and SCM_CREDENTIALS those of the sidecar. A chmod by the job changes only the listener.
 //
+// The default fence does the same for the usual sockets of Docker, podman, Postgres and MySQL, as the provider "unlisted"
+// (usualsockets.go). It leaves them open for a listed user, who would lose sudo to a mount namespace.
+//
 // Under --confine, the sockets of Docker and podman get a listener too: the usual ones, and those in DOCKER_HOST and
 // CONTAINER_HOST. If one is no provider, the Network copies its data without a fence.
 //
@@ -64,6 +67,8 @@
 //   - A job reaches a unix:// provider only with the rights of the process that connects
 //     (TestCredentials_ConnectWithTheRightsOfAnotherUser), and is fenced there also after the daemon has restarted
 //     (e2e/suites/confine: TestUnixProvider_IsFencedAfterItsDaemonStartsOrRestarts).
+//   - The default fence covers each usual socket that a server outside the job has, or names it in the log
+//     (TestPlanUsualCovers, TestIsServedOutside).
 //   - If the sidecar dies, the job's containers in the foreground are killed
 //     (TestSocketCall_KillsTheContainersOfASidecarThatHasDied).
 //   - The log names an engine that is no provider once (TestSocketCall_ToAnEngineThatIsNoProviderIsExplainedOnce).

@@ -65,6 +65,9 @@ func setUpGateway(run runConn, p plan) (*gateway, error) {
 		if err := offerLoopbackCapture(run); err != nil {
 			return nil, err
 		}
+		if err := offerFile(run, unixTableRequest, "net/unix", unix.O_RDONLY); err != nil {
+			return nil, err
+		}
 	}
 	packets, err := openCapture(captureFilter(link.Attrs().Index, p.Mode), p.Mode)
 	if err != nil {

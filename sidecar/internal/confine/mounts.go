@@ -5,6 +5,7 @@ package confine
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -12,6 +13,9 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 )
 
 var errNoTemporaryFolder = errors.New("no temporary folder")
@@ -23,22 +27,24 @@ type mounter struct {
 }
 
 // newMounter is for the thread that calls Enter. That gets a mount namespace only if it needs one.
-func newMounter() mounter {
-	enterNamespace := sync.OnceValue(enterMountNamespace)
+// With sharesMounts, what a job of root mounts reaches the machine as it does without a run, except beside a cover.
+func newMounter(sharesMounts bool) mounter {
+	enterNamespace := sync.OnceValue(func() error { return enterMountNamespace(sharesMounts) })
 	return mounter{
 		enterNamespace: enterNamespace,
 		coverFile: func(path, source string) error {
 			if err := enterNamespace(); err != nil {
 				return fmt.Errorf("no mount namespace: %w", err)
 			}
-			return unix.Mount(source, path, "", unix.MS_BIND, "")
+			return runsupervisor.CoverFile(path, source)
 		},
 	}
 }
 
-// enterMountNamespace keeps this thread's mounts from the machine. Those of the machine still arrive.
-func enterMountNamespace() error {
-	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+// enterMountNamespace keeps this thread's mounts from the machine, unless sharesMounts is set. Those of the machine
+// still arrive if they are shared there (mount_namespaces(7)).
+func enterMountNamespace(sharesMounts bool) error {
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil || sharesMounts {
 		return err
 	}
 	return unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
@@ -47,12 +53,13 @@ func enterMountNamespace() error {
 // allowLaterMounts gives the job a mount namespace, in which the run can cover files while the job runs.
 func (m mounter) allowLaterMounts(run runConn) error {
 	if err := m.enterNamespace(); err != nil {
-		return fmt.Errorf("a provider's socket or a device's port that appears during this job will not be fenced: no mount namespace: %w", err)
+		return fmt.Errorf("a unix socket or a device's port that appears during this job will not be fenced: no mount namespace: %w", err)
 	}
 	return run.tell(mountsRequest, "")
 }
 
-// watchFolders calls update in the background: at once, and after each new entry in a folder, until the job ends.
+// watchFolders calls update in the background: at once, and after each new entry in a folder or change of its
+// rights, until the job ends.
 func (n *Network) watchFolders(listFolders func() []string, update func()) error {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
@@ -77,7 +84,7 @@ func addFolderWatches(inotify int, listFolders func() []string) {
 	for folders := listFolders(); !slices.Equal(folders, watched); folders = listFolders() {
 		for _, folder := range folders {
 			// It fails for a folder that is gone, or that this user may not read.
-			_, _ = unix.InotifyAddWatch(inotify, folder, unix.IN_CREATE|unix.IN_MOVED_TO|unix.IN_ONLYDIR)
+			_, _ = unix.InotifyAddWatch(inotify, folder, unix.IN_CREATE|unix.IN_MOVED_TO|unix.IN_ATTRIB|unix.IN_ONLYDIR)
 		}
 		watched = folders
 	}
@@ -129,18 +136,43 @@ func (m mounter) mountOwnCopy(path string) error {
 	})
 }
 
-// mountListener covers a unix socket with a new one.
-func (m mounter) mountListener(path string, setRights func(name string) error) (l *net.UnixListener, err error) {
+// mountListener covers a unix socket with a new one that every user may open.
+func (m mounter) mountListener(path string) (l *net.UnixListener, err error) {
 	err = m.coverWithNew(path, func(name string) error {
-		if l, err = net.ListenUnix("unix", &net.UnixAddr{Name: name}); err != nil {
-			return err
-		}
-		return setRights(name)
+		l, err = listenWithRights(name, allowEveryUser)
+		return err
 	})
 	if err != nil && l != nil {
 		l.Close()
 	}
 	return l, err
+}
+
+// mountSocketCover is mountListener for a file that stays in folder.
+func (m mounter) mountSocketCover(folder, path string, setRights func(name string) error) (*net.UnixListener, error) {
+	name := fmt.Sprintf("%s/%x%s", folder, rand.Uint64(), control.CoverSuffix)
+	l, err := listenWithRights(name, setRights)
+	if err != nil {
+		return nil, err
+	}
+	if err := m.coverFile(path, name); err != nil {
+		l.Close()
+		return nil, err
+	}
+	l.SetUnlinkOnClose(false)
+	return l, nil
+}
+
+func listenWithRights(name string, setRights func(name string) error) (*net.UnixListener, error) {
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: name})
+	if err != nil {
+		return nil, err
+	}
+	if err := setRights(name); err != nil {
+		l.Close()
+		return nil, err
+	}
+	return l, nil
 }
 
 func allowEveryUser(name string) error { return os.Chmod(name, 0o666) }

@@ -39,7 +39,7 @@ func (m mounter) mountForResolvers(run runConn) error {
 		errs = append(errs, m.hideFile(nscdSocket))
 	}
 	if isSocket(resolvedSocket) {
-		l, err := m.mountListener(resolvedSocket, allowEveryUser)
+		l, err := m.mountListener(resolvedSocket)
 		if err == nil {
 			err = run.pass(resolvedRequest, l)
 		}

@@ -9,6 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 // addressVariable begins the variables in which a job gets the sockets of its holds.
@@ -17,11 +22,13 @@ const addressVariable = "FORGEYARD_ADDR_"
 // socketPaths says which unix sockets of the machine lead through the run.
 type socketPaths struct {
 	patterns []string // of the unix:// providers, for filepath.Glob
-	engines  []string // where Docker and podman may listen
-	sidecar  []string // its own sockets, which stay as they are
+	// usual has the patterns of the sockets that get a cover without a provider. Those of databases are only for the
+	// default fence.
+	usual   []string
+	sidecar []string // its own sockets, which stay as they are
 }
 
-func newSocketPaths(patterns []string, sidecarSocket string, env []string) socketPaths {
+func newSocketPaths(mode control.Mode, patterns []string, sidecarSocket string, env []string) socketPaths {
 	s := socketPaths{patterns: patterns, sidecar: []string{sidecarSocket}}
 	variables := map[string]string{}
 	for _, line := range env {
@@ -33,22 +40,27 @@ func newSocketPaths(patterns []string, sidecarSocket string, env []string) socke
 	}
 	for _, name := range []string{"DOCKER_HOST", "CONTAINER_HOST"} {
 		if path, isUnix := strings.CutPrefix(variables[name], "unix://"); isUnix {
-			s.engines = append(s.engines, path)
+			s.usual = append(s.usual, jobnet.EscapePattern(path))
 		}
 	}
-	rootless := cmp.Or(variables["XDG_RUNTIME_DIR"], fmt.Sprintf("/run/user/%d", os.Geteuid()))
+	rootless := cmp.Or(jobnet.EscapePattern(variables["XDG_RUNTIME_DIR"]), fmt.Sprintf("/run/user/%d", os.Geteuid()))
 	for _, folder := range []string{"/var/run", "/run", rootless} {
-		s.engines = append(s.engines, folder+"/docker.sock", folder+"/podman/podman.sock")
+		s.usual = append(s.usual, folder+"/docker.sock", folder+"/podman/podman.sock")
+	}
+	if mode == control.Fenced {
+		s.usual = append(s.usual, listDatabasePatterns(variables)...)
 	}
 	return s
 }
 
 // findSockets returns those that exist, by their paths without symbolic links. Each has the paths by which
-// providers name it. An engine that is no provider has none.
+// providers name it. A usual socket that is no provider has none.
 func (s socketPaths) findSockets() map[string][]string {
 	found := map[string][]string{}
-	for _, path := range s.engines {
-		found[resolveSocket(path)] = nil
+	for _, path := range expandPatterns(s.usual...) {
+		if !isLinkOfOtherUser(path) {
+			found[resolveSocket(path)] = nil
+		}
 	}
 	for _, path := range expandPatterns(s.patterns...) {
 		resolved := resolveSocket(path)
@@ -61,6 +73,13 @@ func (s socketPaths) findSockets() map[string][]string {
 	}
 	delete(found, "")
 	return found
+}
+
+// isLinkOfOtherUser keeps a link in /tmp from choosing which socket the jobs of others get covered.
+func isLinkOfOtherUser(path string) bool {
+	var stat unix.Stat_t
+	isLink := unix.Lstat(path, &stat) == nil && stat.Mode&unix.S_IFMT == unix.S_IFLNK
+	return isLink && stat.Uid != 0 && int(stat.Uid) != os.Geteuid()
 }
 
 // resolveSocket returns "" if path leads to no socket.
@@ -83,9 +102,6 @@ func expandPatterns(patterns ...string) []string {
 	}
 	return paths
 }
-
-// listFolders returns each folder in which a new entry can make the socket of a provider appear.
-func (s socketPaths) listFolders() []string { return listFoldersAbove(s.patterns) }
 
 // listFoldersAbove returns each folder in which a new entry can make a pattern lead to another file.
 func listFoldersAbove(patterns []string) []string {

@@ -50,12 +50,12 @@ func TestFindSockets_JoinsLinksAndSkipsThoseOfTheSidecar(t *testing.T) {
 	}
 	require.NoError(t, os.Symlink("a.sock", dir+"/link"))
 	require.NoError(t, os.WriteFile(dir+"/file.sock", nil, 0o600))
-	paths := newSocketPaths([]string{dir + "/*.sock", dir + "/link", dir + "/absent"}, dir+"/sidecar.sock",
+	paths := newSocketPaths(control.Confined, []string{dir + "/*.sock", dir + "/link", dir + "/absent"}, dir+"/sidecar.sock",
 		[]string{"DOCKER_HOST=unix://" + dir + "/hold", "FORGEYARD_ADDR_DOCKER=" + dir + "/hold", "CONTAINER_HOST=unix://" + dir + "/engine"})
-	require.Contains(t, paths.engines, "/run/podman/podman.sock")
-	paths.engines = paths.engines[:2] // the others are those of this machine
+	require.Contains(t, paths.usual, "/run/podman/podman.sock")
+	paths.usual = paths.usual[:2] // the others are those of this machine
 	require.Equal(t, map[string][]string{dir + "/a.sock": {dir + "/a.sock", dir + "/link"}, dir + "/engine": nil}, paths.findSockets())
-	require.Equal(t, []string{"/", "/tmp", dir}, paths.listFolders())
+	require.Equal(t, []string{"/", "/tmp", dir}, listFoldersAbove(paths.patterns))
 }
 
 // socketFixture is a Network without a namespace: the listener of the job has another path than the engine.
@@ -83,7 +83,7 @@ func newSocketFixtureWith(t *testing.T, isProvider bool, change func(*Network)) 
 	unix.Close(f.plan.FD)
 	t.Cleanup(f.Close)
 	f.settleTimeout = waitTimeout
-	f.sockets.paths.engines = []string{f.engine.Path}
+	f.sockets.paths.usual = []string{f.engine.Path}
 	if isProvider {
 		f.sockets.paths.patterns = []string{f.engine.Path}
 	}

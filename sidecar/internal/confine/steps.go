@@ -105,20 +105,22 @@ func runSteps(run runConn, steps ...step) error {
 // listMountSteps returns the steps that cover files. A job that is promised its hosts under their real names
 // also needs the covers without which ssh or a lookup would bypass the gateway, or fail.
 //
-// The default fence covers no more than it must, because a job with a mount namespace gets no sudo, and root's mounts
-// stay in it.
+// The default fence covers no more than it must, because a job with a mount namespace gets no sudo.
 func listMountSteps(run runConn, p plan) []step {
-	m := newMounter()
-	steps := []step{
-		{isRequired: true, run: func() error { return m.mountForDaemons(run, p.ProviderSockets) }},
-		{isRequired: true, run: func() error { return m.mountForPorts(p.Ports) }},
-		{isRequired: p.ExpectsNetwork, run: func() error { return m.mountForSSHConfig(run, p) }},
+	m := newMounter(p.Mode == control.Fenced)
+	var steps []step
+	for _, path := range p.ProviderSockets {
+		steps = append(steps, step{isRequired: true, run: func() error { return m.mountForDaemon(run, p.CoverFolder, path) }})
 	}
+	steps = append(steps,
+		step{isRequired: true, run: func() error { return m.mountForPorts(p.Ports) }},
+		step{isRequired: p.ExpectsNetwork, run: func() error { return m.mountForSSHConfig(run, p) }},
+	)
 	if p.Mode == control.Confined {
-		steps = append(steps,
-			step{isRequired: p.ExpectsNetwork, run: m.mountForSSH},
-			step{run: func() error { return m.mountForDaemons(run, p.EngineSockets) }},
-		)
+		steps = append(steps, step{isRequired: p.ExpectsNetwork, run: m.mountForSSH})
+	}
+	for _, path := range p.UsualSockets {
+		steps = append(steps, step{run: func() error { return m.mountForDaemon(run, p.CoverFolder, path) }})
 	}
 	if p.NeedsNames {
 		steps = append(steps, step{isRequired: p.ExpectsNetwork, run: func() error { return m.mountForResolvers(run) }})

@@ -3,7 +3,8 @@
 // so only the job finds it, whatever has become of its environment.
 //
 // FindMode tells a process which of the two networks it is in. A run inside the default fence also asks the relay for
-// the sidecar of the OuterRun, and for sockets of the network outside.
+// the sidecar of the OuterRun, and for sockets of the network outside. Any process can tell by CoverSuffix that a unix
+// socket leads through a run.
 //
 // Guarantees: a socket of that name that another user has opened does not count as confinement
 // (TestAnotherUsersSocketIsNoConfinement). Only loopback addresses are relayed

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -150,12 +151,20 @@ func (p *foreground) newEffect(containerName string) effect.Effect {
 		Digest:       sha256.Sum256([]byte(p.process.ID)),
 		UnknownCause: effect.CauseContainer,
 	}
+	if w.isUnlistedSocket {
+		e.UnknownCause = effect.CauseConnection
+	}
 	if p.process.IsExec {
 		e.Operation = "exec in " + e.Operation
-	} else {
+	} else if w.mayKillWithRightsOfSidecar() {
 		e.Container, e.EngineSocket = p.process.ID, w.address
 	}
 	return e
+}
+
+// mayKillWithRightsOfSidecar is false where the run has chosen the path, and its user may have fewer rights there.
+func (w destination) mayKillWithRightsOfSidecar() bool {
+	return !w.isUnlistedSocket || egress.IsHolderOrRoot(w.hold.UID, uint32(os.Geteuid()))
 }
 
 // tellRun says nothing of an exec, which the run cannot end either.

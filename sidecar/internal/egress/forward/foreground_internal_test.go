@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/dockerapi"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 func TestFindAttach_DoesNotDependOnHowTheRequestIsSplit(t *testing.T) {
@@ -70,4 +72,13 @@ func FuzzFindAttach(f *testing.F) {
 		}
 		require.False(t, mustFind, "the request to attach was not found")
 	})
+}
+
+func TestMayKillWithRightsOfSidecar_NotAtAPathThatAnotherUserHasChosen(t *testing.T) {
+	t.Parallel()
+	own := ownership.Term{UID: uint32(os.Geteuid())}
+	other := ownership.Term{UID: own.UID + 1}
+	require.True(t, newUnlistedSocket(own, "/run/docker.sock").mayKillWithRightsOfSidecar())
+	require.False(t, newUnlistedSocket(other, "/run/docker.sock").mayKillWithRightsOfSidecar())
+	require.True(t, destination{hold: other}.mayKillWithRightsOfSidecar())
 }

@@ -277,3 +277,26 @@ func TestForeground_IsKilledByTheNextSidecar(t *testing.T) {
 	next.reopenJournal()
 	require.Empty(t, next.journal.ListInterrupted(), "the container may be a service by now")
 }
+
+func TestForeground_WithoutAProviderIsKilledAndCountsAsAConnection(t *testing.T) {
+	t.Parallel()
+	b := setupEngine(t)
+	b.engine = sidecartest.StartEngine(t)
+	b.engine.Create(containerID)
+	r := b.beginUnlistedConnection(b.engine.Path)
+	b.lendEngineSocket(r)
+	job := r.passNewSocket(jobnet.Connected)
+	r.expect(jobnet.Forwarded)
+	write(t, job, attachRequest)
+	b.lendEngineSocket(r)
+	read(t, job, len(sidecartest.Attached))
+	b.engine.Start(containerID)
+	b.lose()
+	b.idle()
+	require.False(t, b.engine.IsRunning(containerID))
+	effects := b.journal.List(journal.Filter{})
+	require.Len(t, effects, 2)
+	for _, e := range effects {
+		require.Equal(t, effect.CauseConnection, e.UnknownCause, e.Operation)
+	}
+}

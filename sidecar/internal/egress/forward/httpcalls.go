@@ -19,6 +19,7 @@ var requestLine = regexp.MustCompile(`^[A-Z-]+ \S+ HTTP/1\.[01]$`)
 // httpCalls follows a raw connection for as long as it carries plain HTTP/1. It changes no byte.
 type httpCalls struct {
 	mayHaveRoutes   bool // so a GET may be declared a mutation
+	mayLeaveWrites  bool // a write without a response counts as any request on a raw connection does
 	mayGoOn         bool // a write has an open outcome despite its response, as after 202
 	hasRead         bool // the last request was a read
 	hadOtherRequest bool // some request was no read
@@ -87,7 +88,7 @@ func (c *httpCalls) hasReadAll() bool {
 // findUnansweredWrite returns the method of a write that has no response, or "".
 func (c *httpCalls) findUnansweredWrite() string {
 	i := slices.IndexFunc(c.pending, func(call httpCall) bool { return call.isWrite && !call.hasResponse })
-	if c.hasUnreadableResponse || i < 0 {
+	if c.hasUnreadableResponse || c.mayLeaveWrites || i < 0 {
 		return ""
 	}
 	return c.pending[i].method

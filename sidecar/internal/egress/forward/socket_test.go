@@ -116,3 +116,34 @@ func TestJobSocket_NeedsALeaseThatMayUseIt(t *testing.T) {
 	inner.lose()
 	requireNothingMore(t, provider)
 }
+
+func (b *bench) beginUnlistedConnection(path string) run {
+	return b.askAsRun(os.Getuid(), jobnet.ConnectRequest{PassesUnlisted: true, DialSocket: &jobnet.DialSocketRequest{Paths: []string{path}}})
+}
+
+func TestJobSocket_WithoutAProviderPassesOnlyUnderTheDefaultFence(t *testing.T) {
+	t.Parallel()
+	b := setup(t, "unix:///nowhere/other.sock", nil)
+	r := b.beginUnlistedConnection(absentSocket)
+	provider := r.passNewSocket(jobnet.NeedsSocket)
+	job := r.passNewSocket(jobnet.Connected)
+	const request = "POST /containers/app/stop HTTP/1.1\r\nHost: docker\r\n\r\n"
+	write(t, job, request)
+	read(t, provider, len(request))
+	b.lose()
+	requireNothingMore(t, provider)
+	e := b.only()
+	require.Equal(t, effect.Unknown, e.State)
+	require.Equal(t, effect.CauseConnection, e.UnknownCause, "a timed block covers only this cause under each policy")
+	require.Equal(t, "the connection to "+absentSocket, e.Name())
+	require.Contains(t, b.beginUnlistedConnection(absentSocket).expect(jobnet.Rejected).Text, "revoked")
+
+	confined := setup(t, "unix:///nowhere/other.sock", nil)
+	require.Contains(t, confined.beginSocketConnection(absentSocket).expect(jobnet.Rejected).Text, "no provider has this socket")
+}
+
+func TestJobSocket_OfOtherScopesDoesNotPassAsUnlisted(t *testing.T) {
+	t.Parallel()
+	b := setupWith(t, forward.Provider{Name: "shop", URL: "unix://" + absentSocket, Scopes: parsePatterns(t, "acme/environment:*")}, nil)
+	require.Contains(t, b.beginUnlistedConnection(absentSocket).expect(jobnet.Rejected).Text, `provider "shop" is not for`)
+}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -37,8 +38,7 @@ func newSocketTable(providers []Provider) *socketTable {
 
 // socketPattern matches the path of a unix:// provider for every scope.
 func (p Provider) socketPattern() string {
-	escaper := strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`)
-	return ToWildcards(escaper.Replace(strings.TrimPrefix(p.URL, unixScheme)))
+	return ToWildcards(jobnet.EscapePattern(strings.TrimPrefix(p.URL, unixScheme)))
 }
 
 // socketMatch is a provider that leads to a socket for some scope.

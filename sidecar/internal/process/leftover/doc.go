@@ -4,7 +4,8 @@
 // A process in the session of the caller has unfinished work in two cases:
 //
 //   - It is a service: it listens on TCP beyond loopback.
-//   - It is a client: it has a fenced connection, and no listener.
+//   - It is a client: it has no listener, and a fenced connection. In the network of a job, one to the socket of Docker,
+//     podman, Postgres or MySQL counts too.
 //
 // So a daemon such as ssh-agent has none, because it has made a session of its own. Nor has a tunnel, which
 // listens on loopback or on a unix socket.

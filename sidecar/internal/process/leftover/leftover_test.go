@@ -74,6 +74,23 @@ func TestCoversTCP(t *testing.T) {
 	}
 }
 
+func TestCoversUnix(t *testing.T) {
+	t.Parallel()
+	job := table{sockets: map[string]socket{"socket:[1]": {state: listening, path: "/tmp/.s.PGSQL.5433"}}}
+	for peer, want := range map[string]bool{
+		"/run/forgeyard-uds-1/2.forgeyard-cover": true,
+		"/var/run/docker.sock":                   true,
+		"/run/postgresql/.s.PGSQL.5432":          true,
+		"/run/mysqld/mysqld.sock":                true,
+		"/tmp/.s.PGSQL.5433":                     false,
+		"/run/systemd/journal/stdout":            false,
+		"":                                       false,
+	} {
+		t.Run(peer, func(t *testing.T) { require.Equal(t, want, Fence{HasOwnNetwork: true}.coversUnix(peer, job)) })
+	}
+	require.False(t, Fence{}.coversUnix("/var/run/docker.sock", job), "a lock alone has no such rule")
+}
+
 // connection has both ends of one, and the fence of its address.
 type connection struct {
 	client *os.File

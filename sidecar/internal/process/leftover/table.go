@@ -52,6 +52,15 @@ func (t *table) add(inode string, s socket) {
 	}
 }
 
+func (t *table) hasUnixListener(path string) bool {
+	for _, s := range t.sockets {
+		if s.state == listening && s.path == path {
+			return true
+		}
+	}
+	return false
+}
+
 // readTable returns an empty table if the process has ended.
 func readTable(dir string, p protocol) table {
 	t := table{sockets: map[string]socket{}}
