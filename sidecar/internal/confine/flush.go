@@ -7,7 +7,6 @@ import (
 	"context"
 	"net/netip"
 	"syscall"
-	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
@@ -84,15 +83,14 @@ func (n *Network) flushAddresses(ctx context.Context, selects func(netip.AddrPor
 
 // newWaitReporter returns a function that says once what a long flush waits for. An inner run names its own providers.
 func (n *Network) newWaitReporter() func(*relayed) {
-	const silentTime = 2 * time.Second
 	began := n.cfg.Clock.Boot()
 	hasReported := false
 	return func(c *relayed) {
 		provider := n.nameProvider(c.to.String())
 		isOwn := provider != c.to.String()
-		if isOwn && !hasReported && n.cfg.Clock.Boot().Sub(began) >= silentTime {
+		if isOwn && !hasReported && n.cfg.Clock.Boot().Sub(began) >= undelivered.SilentWait {
 			hasReported = true
-			n.cfg.Say("the release waits until provider %s has all that the job has sent", provider)
+			n.cfg.Say("%s", undelivered.DescribeWait(provider))
 		}
 	}
 }

@@ -14,12 +14,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-const (
-	// deliveryCheckInterval is also how long a release takes before the first check.
-	deliveryCheckInterval = 250 * time.Millisecond
-	// silentDelivery is how long a release waits for a provider before it says so.
-	silentDelivery = 2 * time.Second
-)
+// deliveryCheckInterval is also how long a release takes before the first check.
+const deliveryCheckInterval = 250 * time.Millisecond
 
 // CutDelay is how long a delivery goes on after a signal. A cancel can reach a run just after its command, and is no
 // reason to cut what that has sent.
@@ -42,12 +38,12 @@ type DeliveryWatch struct {
 func WatchDelivery(ctx context.Context, c *client.Client, key string, say func(string, ...any)) *DeliveryWatch {
 	w := &DeliveryWatch{Waiting: make(chan struct{}, 1)}
 	go func() {
-		untilMessage := silentDelivery
+		untilMessage := undelivered.SilentWait
 		for clock.Wait(ctx, clock.System(), deliveryCheckInterval) == nil {
 			provider := w.askSidecar(ctx, c, key)
 			untilMessage -= deliveryCheckInterval
 			if provider != "" && untilMessage <= 0 {
-				say("the release waits until provider %s has all that the job has sent", provider)
+				say("%s", undelivered.DescribeWait(provider))
 				untilMessage = MaxSilence
 			}
 		}

@@ -34,7 +34,7 @@ func (c *activityConn) Read(b []byte) (int, error) {
 }
 
 func (c *activityConn) Write(b []byte) (int, error) {
-	defer c.dest.turn.end()
+	defer c.dest.turn.End()
 	c.noteActivity()
 	return c.socketConn.Write(b)
 }

@@ -19,7 +19,7 @@ func (f *Forwarder) forwardReadOnly(from caller, w destination) {
 	ctx, cancel := context.WithCancel(f.ending)
 	defer cancel()
 	defer f.cfg.Gate.OnLoss(w.hold.Key, cancel)()
-	if err := w.turn.await(ctx); err != nil {
+	if err := w.turn.Await(ctx); err != nil {
 		from.reject(w, w.dialRefusal(err), err)
 		return
 	}

@@ -1,6 +1,9 @@
 package undelivered
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 // Cause says why bytes of a job have not arrived. Its values are stored.
 type Cause string
@@ -55,4 +58,12 @@ func (c Cause) explain() string {
 		return "the sidecar has stopped while it was on its way. " + checkAndRepeat
 	}
 	return string(c) + ". " + checkAndRepeat // a later release has stored it
+}
+
+// SilentWait is how long a release waits for a provider before the job's log says so.
+const SilentWait = 2 * time.Second
+
+// DescribeWait returns that line of the log.
+func DescribeWait(provider string) string {
+	return "the release waits until provider " + provider + " has all that the job has sent"
 }

@@ -1,4 +1,4 @@
-package forward
+package delivery
 
 import (
 	"testing"
@@ -9,18 +9,18 @@ import (
 
 func TestTurn_ThatEndsEarlyLetsNoLaterOnePass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := newTurnQueue()
-		first := turns.join()
-		refused := turns.join()
-		last := turns.join()
-		refused.end()
+		turns := NewTurnQueue()
+		first := turns.Join()
+		refused := turns.Join()
+		last := turns.Join()
+		refused.End()
 		synctest.Wait()
 		select {
 		case <-last.begun:
 			require.FailNow(t, "the last turn has begun during the first")
 		default:
 		}
-		first.end()
+		first.End()
 		<-last.begun
 	})
 }
