@@ -123,7 +123,6 @@ func (n *jobNetwork) findFence(h *client.Hold) leftover.Fence {
 	}
 	if n.own != nil {
 		fence.HasOwnNetwork = true
-		fence.Addresses = append(fence.Addresses, n.own.ListProviderSocketNames()...)
 	}
 	return fence
 }
