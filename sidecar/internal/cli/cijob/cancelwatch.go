@@ -12,7 +12,7 @@ type CancelWatch struct {
 	// Signals has the signals of this process. One cancel on GitLab is one SIGTERM here.
 	Signals <-chan os.Signal
 	// StartedAfterCancel is true if a GitLab job was cancelled before the watch began. No signal is sent for that,
-	// unless the component was about to stop the script.
+	// unless the component lease.yml was about to stop the script.
 	StartedAfterCancel bool
 
 	received chan os.Signal

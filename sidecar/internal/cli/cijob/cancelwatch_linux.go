@@ -31,6 +31,12 @@ func WatchCancel(a *cli.App) CancelWatch {
 	received := make(chan os.Signal, 8)
 	signal.Notify(received, supervise.Signals()...)
 	shells := findStepShells(a.Process)
+	if IsWholeJob(a.Process) {
+		// Without its runner, the script would die at its next echo, which counts as a crash.
+		if runner, found := findRunner(); found {
+			shells = append(shells, runner)
+		}
+	}
 	if !IsGitLab(a.Process) {
 		terminateOnKill(a, shells, func() {})
 		return CancelWatch{Signals: received, received: received}
@@ -108,7 +114,7 @@ func TerminateOnExit(a *cli.App, pid int) error {
 // TerminateSelf sends this process SIGTERM. Call it before the message, because the log of a cancelled step may block.
 func TerminateSelf() { _ = syscall.Kill(os.Getpid(), syscall.SIGTERM) } // this process exists
 
-// stepShell is a shell above this process, and its child that leads here.
+// stepShell is a shell or a runner above this process, and a process below it that leads here.
 type stepShell struct{ shell, command observe.Process }
 
 // findStepShells returns none for a process in the background, and for one inside another wrapper, which

@@ -21,3 +21,11 @@ const gitLabVariable = "GITLAB_CI"
 
 // IsGitLab reports whether p runs in a job of GitLab.
 func IsGitLab(p cli.Process) bool { return p.Env(gitLabVariable, "") == "true" }
+
+// wholeJobVariable is set by the GitLab component, for its run alone. It is no flag, because a copy of the component
+// also meets programs that do not know it.
+const wholeJobVariable = cli.OwnPrefix + "WHOLE_JOB"
+
+// IsWholeJob reports whether p is the run of the GitLab component. That ends with its runner, and fails if its
+// release fails.
+func IsWholeJob(p cli.Process) bool { return p.Env(wholeJobVariable, "") == "true" }

@@ -37,9 +37,11 @@
 //     The next SIGTERM counts as the same cancel, however late it comes (TestGitLabCancel_GivesTheCommandOneTerm).
 //   - On GitLab with su, a cancel before the start of this process is reported (TestGitLabCancel_RefusesANewLease).
 //     It sends no signal (TestGitLabCancel_AllowsCleanupsAndBackgroundRuns).
-//   - With ends-with-job, the first run that notices a cancel stops the script in place of the component. A run that
+//   - Under the component lease.yml, the first run that notices a cancel stops the script in its place. A run that
 //     starts before that stop starts no command, and one that starts after it is a cleanup
 //     (TestGitLabCancel_StopsTheScriptOfTheComponent).
+//   - The run of the GitLab component also takes the death of its runner as SIGTERM, outside a container
+//     (TestDeadJobs_FreeTheirScopeWithoutAnOverlap in e2e/suites/runners).
 //   - A healthy job does not count as cancelled, also if the runner's session leader has died
 //     (TestGitLabJob_IsHealthyUnderEachExecutor). Nor do the programs that it leaves behind
 //     (TestGitLabJob_IsHealthyForWhatItLeavesBehind).

@@ -70,6 +70,19 @@ func (s gitLabScript) findOuterShell() (shell stepShell, found bool) {
 	return stepShell{shell: leader, command: s.top.Process()}, true
 }
 
+// runnerName is the process name of GitLab's runner.
+const runnerName = "gitlab-runner"
+
+// findRunner returns the runner above this process. It finds none from inside a container.
+func findRunner() (runner stepShell, found bool) {
+	process, err := observe.ReadStat(os.Getpid())
+	self := process.Process()
+	for err == nil && process.Name != runnerName {
+		process, err = observe.ReadStat(process.Parent)
+	}
+	return stepShell{shell: process.Process(), command: self}, err == nil
+}
+
 func (s gitLabScript) isInsideWrapper() bool {
 	isWrapper := func(other observe.Stat) bool { return other.PID != os.Getpid() && other.Name == wrapperName }
 	return isWrapper(s.top) || slices.ContainsFunc(s.below, isWrapper)
@@ -87,8 +100,8 @@ func (s gitLabScript) hasLostOuterShell() bool {
 	return leader.HasBegunToExit() && s.top.Process().State() == observe.Alive
 }
 
-// cancelFileVariable is set by a component that stops its script after a cancel. It names a file, which exists once
-// that has happened.
+// cancelFileVariable is set by the component lease.yml, which stops its script after a cancel. It names a file, which
+// exists once that has happened. Users have copies of that component, which no upgrade replaces, so this stays for good.
 const cancelFileVariable = cli.OwnPrefix + "CANCEL_FILE"
 
 // stopForComponent sends SIGTERM to a cancelled script, if the component would do so a moment later. It reports
@@ -132,7 +145,7 @@ func hasReplacedScriptShell() bool {
 }
 
 // dropRepeatedTerm passes on all signals but the second SIGTERM, if this process has sent itself one of the two.
-// The component signals the whole script when it notices the same cancel.
+// The component lease.yml signals the whole script when it notices the same cancel.
 func dropRepeatedTerm(received <-chan os.Signal, hasTerminatedSelf func() bool) chan os.Signal {
 	passed := make(chan os.Signal, cap(received))
 	go func() {

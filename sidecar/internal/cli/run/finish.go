@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/cijob"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/via"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -24,6 +25,7 @@ func (r *scopeRun) finishAfterCommand(ctx context.Context, releaser *releaser, n
 	superseded, _ := errors.AsType[*client.SupersededError](end.Verdict)
 	undelivered := cmp.Or(end.undelivered, released.undelivered)
 	hasSucceeded := end.result.Status == lease.JobSucceeded
+	requiresRelease := r.flags.ordinal > 0 || cijob.IsWholeJob(r.app.Process)
 	switch {
 	case unconfirmed != nil:
 		return r.report.finishWithStatus(cli.ExitLost, unconfirmed.Reason, unconfirmed.Error())
@@ -37,8 +39,8 @@ func (r *scopeRun) finishAfterCommand(ctx context.Context, releaser *releaser, n
 		return r.report.finishWithStatus(code, "sudo-refused", network.explainRefusedSudo())
 	case hasSucceeded && r.flags.keep.period.Given:
 		return r.report.finishKept(hold, released)
-	case hasSucceeded && r.flags.ordinal > 0:
-		return r.report.finishWithOrdinal(hold, releaser.confirmSuccessStored(ctx, released))
+	case hasSucceeded && requiresRelease:
+		return r.report.finishRequiredRelease(hold, releaser.confirmSuccessStored(ctx, released))
 	case hasSucceeded:
 		return r.report.finishWithCommandCode(0)
 	case end.UnfinishedWork != "":
@@ -67,16 +69,20 @@ func (r *reporter) finishCancelled() error {
 	return r.finishWithStatus(0, "ended", detail)
 }
 
-// finishWithOrdinal ends a run with an ordinal whose command has succeeded. It fails unless the sidecar has
-// stored that success, because an older build could otherwise run after it unnoticed (FC-38). err is the result of
+// finishRequiredRelease ends a run whose command has succeeded, and fails unless the sidecar has stored that success.
+// With an ordinal, an older build could otherwise run after it unnoticed (FC-38). err is the result of
 // confirmSuccessStored.
-func (r *reporter) finishWithOrdinal(h *client.Hold, err error) error {
+func (r *reporter) finishRequiredRelease(h *client.Hold, err error) error {
 	if err == nil {
 		return r.finishWithCommandCode(0)
 	}
 	code, reason := cli.ExitUnreachable, "unreachable"
 	if h.LostBeforeRelease() != nil {
 		code, reason = cli.ExitLost, "lost"
+	}
+	if r.flags.ordinal == 0 {
+		return r.finishWithStatus(code, reason, fmt.Sprintf(
+			"the command has succeeded, but the release of %s has failed, so the next job may have to wait: %v. See `forgeyard sidecar status`", r.request, err))
 	}
 	return r.finishWithStatus(code, reason, fmt.Sprintf(
 		"the command has succeeded, but ordinal %d may not be recorded, so an older build can still get %s: %v. Run this build again", r.flags.ordinal, r.request, err))
