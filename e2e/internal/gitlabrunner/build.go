@@ -59,7 +59,7 @@ func newBuild(j job, o options) (*build, error) {
 	b := &build{job: j, gap: o.gap, legacyEval: o.legacyEval}
 	switch o.executor {
 	case "shell":
-		b.executor = shellExecutor{user: o.user}
+		b.executor = shellExecutor{user: o.user, shell: o.shell}
 		variables["CI_SHARED_ENVIRONMENT"] = "true"
 	case "docker":
 		b.executor = dockerExecutor{user: o.user, volume: o.volume}
@@ -72,9 +72,15 @@ func newBuild(j job, o options) (*build, error) {
 	}
 
 	maps.Copy(variables, j.variables)
+	lookUp := func(name string) string {
+		if name == "$" {
+			return name
+		}
+		return variables[name]
+	}
 	b.variables = map[string]string{}
 	for name, value := range variables {
-		b.variables[name] = os.Expand(value, func(other string) string { return variables[other] })
+		b.variables[name] = os.Expand(value, lookUp)
 	}
 	return b, nil
 }
@@ -115,11 +121,22 @@ func (b *build) runStage(ctx context.Context, commands []string) error {
 		lines = append(lines, "export "+name+"="+quoteWord(b.variables[name]))
 	}
 	for _, command := range commands {
-		// The runner prints each command, so a script whose log has no reader dies here. Without the text of the
-		// command, a test cannot mistake it for the output.
-		lines = append(lines, `echo '$ ...'`, command)
+		command = strings.TrimSpace(command)
+		lines = append(lines, formatEcho(command), command)
+		if b.variables["FF_ENABLE_BASH_EXIT_CODE_CHECK"] == "true" {
+			lines = append(lines, `_runner_code=$?; [ $_runner_code = 0 ] || exit $_runner_code`)
+		}
 	}
 	return b.executor.runStage(ctx, b.wrapCommands(strings.Join(lines, "\n")), variables)
+}
+
+// formatEcho returns the line that prints a command. A script whose log has no reader dies there.
+func formatEcho(command string) string {
+	text, _, hasSeveralLines := strings.Cut(command, "\n")
+	if hasSeveralLines {
+		text += " # collapsed multi-line command"
+	}
+	return "echo " + quoteWord("$ "+text)
 }
 
 // wrapCommands returns the script of the outer shell, which runs the commands in a subshell.
@@ -129,7 +146,8 @@ func (b *build) wrapCommands(commands string) string {
 	if b.legacyEval {
 		subshell = ": | eval " + quoteWord(commands)
 	}
-	return strings.Join([]string{trap, "set -e -o pipefail", subshell, "exit 0", ""}, "\n")
+	const setOptions = "if set -o | grep -q pipefail; then set -o pipefail; fi; set -e"
+	return strings.Join([]string{trap, setOptions, subshell, "exit $?", ""}, "\n")
 }
 
 func quoteWord(text string) string {

@@ -13,8 +13,9 @@
 // The timeout of a job has the effect of SIGUSR2.
 //
 // It follows gitlab-runner 19.4: common/build.go for the stages, shells/bash.go for the script and for su,
-// executors/shell and helpers/process for the shell executor, executors/docker for containers, and
-// executors/kubernetes for pods. The last one was not compared with a real cluster.
+// shells/abstract.go for the echo of each command, executors/shell and helpers/process for the shell executor,
+// executors/docker for containers, and executors/kubernetes for pods. The last one was not compared with a real
+// cluster. Inputs follow lib/gitlab/ci/config/interpolation of the server.
 //
 // Not imitated: the checkout, caches, artifacts, the delay before a runner learns of a cancel, and the
 // network and files of a container.

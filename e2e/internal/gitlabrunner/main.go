@@ -17,6 +17,7 @@ const shutdownTimeout = 30 * time.Second
 // options are the configuration of the runner, and what the server knows of the job.
 type options struct {
 	executor   string
+	shell      string
 	user       string
 	volume     string
 	jobID      string
@@ -38,6 +39,7 @@ func main() {
 func parseOptions() options {
 	var o options
 	flag.StringVar(&o.executor, "executor", "shell", "shell, docker or kubernetes")
+	flag.StringVar(&o.shell, "shell", "bash", "the shell of the shell executor: bash or sh")
 	flag.StringVar(&o.user, "user", "", "the user of the job. The shell executor starts it with su, as GitLab's packages do")
 	flag.StringVar(&o.volume, "volume", "", "a folder that each container mounts, as SOURCE:TARGET")
 	flag.StringVar(&o.jobID, "id", fmt.Sprint(os.Getpid()), "the id of the job and of its pipeline")

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"regexp"
+	"slices"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -25,7 +26,13 @@ type definitions map[string]definition
 
 type include struct {
 	Local  string
-	Inputs map[string]string
+	Inputs map[string]yaml.Node
+}
+
+// input is an entry of spec:inputs. One without a default is required.
+type input struct {
+	Type    string
+	Default yaml.Node
 }
 
 var inputPattern = regexp.MustCompile(`\$\[\[ *inputs\.([\w-]+) *\]\]`)
@@ -51,7 +58,9 @@ func loadJob(path, name string) (job, error) {
 		}
 		maps.Copy(all, jobs)
 	}
-	maps.Copy(all, pipeline.Jobs)
+	for name, own := range pipeline.Jobs {
+		all[name] = mergeKeys(all[name], own)
+	}
 	return all.resolveJob(name)
 }
 
@@ -64,21 +73,15 @@ func loadComponent(included include) (definitions, error) {
 	documents := yaml.NewDecoder(bytes.NewReader(text))
 	var header struct {
 		Spec struct {
-			Inputs map[string]struct{ Default string }
+			Inputs map[string]input
 		}
 	}
 	if err := documents.Decode(&header); err != nil {
 		return nil, err
 	}
-	inputs := map[string]string{}
-	for name, input := range header.Spec.Inputs {
-		inputs[name] = input.Default
-	}
-	for name, value := range included.Inputs {
-		if _, isKnown := inputs[name]; !isKnown {
-			return nil, fmt.Errorf("unknown input %q", name)
-		}
-		inputs[name] = value
+	inputs, err := resolveInputs(header.Spec.Inputs, included.Inputs)
+	if err != nil {
+		return nil, err
 	}
 
 	var body yaml.Node
@@ -91,30 +94,62 @@ func loadComponent(included include) (definitions, error) {
 	return jobs, err
 }
 
-func insertInputs(node *yaml.Node, inputs map[string]string) {
-	node.Value = inputPattern.ReplaceAllStringFunc(node.Value, func(match string) string {
-		return inputs[inputPattern.FindStringSubmatch(match)[1]]
-	})
+func resolveInputs(spec map[string]input, given map[string]yaml.Node) (map[string]yaml.Node, error) {
+	for name := range given {
+		if _, isKnown := spec[name]; !isKnown {
+			return nil, fmt.Errorf("unknown input %q", name)
+		}
+	}
+	values := map[string]yaml.Node{}
+	for name, declared := range spec {
+		value, isGiven := given[name]
+		if !isGiven {
+			value = declared.Default
+		}
+		if value.IsZero() {
+			return nil, fmt.Errorf("input %q is required", name)
+		}
+		isArray := value.Kind == yaml.SequenceNode
+		if isArray != (declared.Type == "array") {
+			return nil, fmt.Errorf("input %q has the wrong type", name)
+		}
+		values[name] = value
+	}
+	return values, nil
+}
+
+// insertInputs keeps an array that is a whole value, as GitLab does. It does not search the inputs themselves.
+func insertInputs(node *yaml.Node, inputs map[string]yaml.Node) {
+	findInput := func(block string) yaml.Node { return inputs[inputPattern.FindStringSubmatch(block)[1]] }
+	isOneBlock := node.Value != "" && inputPattern.FindString(node.Value) == node.Value
+	if isOneBlock && findInput(node.Value).Kind == yaml.SequenceNode {
+		*node = findInput(node.Value)
+		return
+	}
+	node.Value = inputPattern.ReplaceAllStringFunc(node.Value, func(block string) string { return findInput(block).Value })
 	for _, child := range node.Content {
 		insertInputs(child, inputs)
 	}
 }
 
-// resolveJob merges the variables with those of the extended job. Each other key replaces that of the extended job.
+// mergeKeys joins the variables of two definitions. Each other key of the second replaces that of the first.
+func mergeKeys(first, second definition) definition {
+	merged := definition{}
+	maps.Copy(merged, first)
+	maps.Copy(merged, second)
+	merged["variables"] = yaml.Node{Kind: yaml.MappingNode, Content: slices.Concat(first["variables"].Content, second["variables"].Content)}
+	return merged
+}
+
 func (all definitions) resolveJob(name string) (job, error) {
 	own, exists := all[name]
 	if !exists {
 		return job{}, fmt.Errorf("the pipeline has no job %q", name)
 	}
-	merged := definition{}
+	merged := mergeKeys(all[own["extends"].Value], own)
 	variables := map[string]string{}
-	for _, keys := range []definition{all[own["extends"].Value], own} {
-		maps.Copy(merged, keys)
-		if node, exists := keys["variables"]; exists {
-			if err := node.Decode(&variables); err != nil {
-				return job{}, fmt.Errorf("read variables: %w", err)
-			}
-		}
+	for pair := range slices.Chunk(merged["variables"].Content, 2) {
+		variables[pair[0].Value] = pair[1].Value
 	}
 	return job{
 		variables:   variables,

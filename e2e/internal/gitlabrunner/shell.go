@@ -15,14 +15,16 @@ type shellExecutor struct {
 	// user is empty for the user of the runner. Otherwise su starts the shell in a session of its own. A signal
 	// then reaches only su, which kills the outer shell two seconds later, and the script goes on.
 	user string
+	// shell is bash or sh.
+	shell string
 }
 
 // runStage returns when no process has the log open any more. Only the script sets the variables. The real runner
 // sends SIGKILL ten minutes after SIGTERM, which no test waits for.
 func (e shellExecutor) runStage(ctx context.Context, script string, _ []string) error {
-	shell := exec.Command("bash", "-l")
+	shell := exec.Command(e.shell, "-l")
 	if e.user != "" {
-		shell = exec.Command("su", "-s", "/bin/bash", e.user, "-c", "bash -l")
+		shell = exec.Command("su", "-s", "/bin/"+e.shell, e.user, "-c", e.shell+" -l")
 	}
 	logReader, logWriter, err := os.Pipe()
 	if err != nil {
