@@ -23,7 +23,7 @@ func TestACancelOnGitLabMakesOpenConnectionsUnknown(t *testing.T) {
 		"canceled": signalRunner(cancelJob),
 	} {
 		t.Run(status, func(t *testing.T) {
-			j := s.newJob(t).startComponent(plainShell, inputs{"scope": "acme/environment:" + status}, own)
+			j := s.newJob(t).startHiddenJob(plainShell, inputs{"scope": "acme/environment:" + status}, own)
 
 			end(j.awaitLog("v41 is echoed"))
 

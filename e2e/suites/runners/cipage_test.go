@@ -65,8 +65,7 @@ func (j *job) startPrintedWorkflow(workflow string) *job {
 }
 
 func (j *job) startPrintedPipeline(pipeline string) *job {
-	j.writeFile("repo/.gitlab-ci.yml", pipeline)
-	require.NoError(j.t, os.CopyFS(j.path("repo/templates"), os.DirFS(root+"deploy/gitlab/templates")))
+	j.writePipeline(pipeline)
 	j.createRepository()
 	return j.runGitLab("deploy")
 }
@@ -75,18 +74,20 @@ func (j *job) startPrintedPipeline(pipeline string) *job {
 func TestCIPage_RecipesFenceAnUneditedScript(t *testing.T) {
 	t.Parallel()
 	oneStep := readRecipe(t, ciPage, "# GitHub Actions")
+	lockOnly := strings.NewReplacer("forgeyard run ", "forgeyard run --lock-only ", "name: deploy\n", "name: deploy\n      flags: --lock-only\n")
 	beforeStep, _, _ := strings.Cut(oneStep, "      - run:")
 	for name, c := range map[string]struct {
 		recipe string
 		start  func(*job, string) *job
 	}{
-		"github":    {oneStep, (*job).startPrintedWorkflow},
-		"shell":     {beforeStep + readRecipe(t, ciPage, "shell:"), (*job).startPrintedWorkflow},
-		"action":    {readRecipe(t, ciPage, "github-action@main"), (*job).startPrintedWorkflow},
-		"gitlab":    {readRecipe(t, ciPage, "# GitLab CI"), (*job).startPrintedPipeline},
-		"component": {readRecipe(t, ciPage, "extends: .lease"), (*job).startPrintedPipeline},
+		"github":     {oneStep, (*job).startPrintedWorkflow},
+		"shell":      {beforeStep + readRecipe(t, ciPage, "shell:"), (*job).startPrintedWorkflow},
+		"action":     {readRecipe(t, ciPage, "github-action@main"), (*job).startPrintedWorkflow},
+		"gitlab":     {readRecipe(t, ciPage, "# GitLab CI"), (*job).startPrintedPipeline},
+		"component":  {readRecipe(t, ciPage, componentJob.text), (*job).startPrintedPipeline},
+		"hidden-job": {readOldCopy(t, hiddenJob.oldFile), (*job).startPrintedPipeline},
 	} {
-		for fenced, recipe := range map[string]string{"1": c.recipe, "0": strings.ReplaceAll(c.recipe, "forgeyard run ", "forgeyard run --lock-only ")} {
+		for fenced, recipe := range map[string]string{"1": c.recipe, "0": lockOnly.Replace(c.recipe)} {
 			t.Run(name+"/fenced="+fenced, func(t *testing.T) {
 				t.Parallel()
 				s := newSiteForScripts(t)

@@ -26,20 +26,23 @@ const (
 	nextJobWait = 110 * time.Second
 )
 
-// printedJob is a block of docs/ci.md.
+// printedJob is a block of docs/ci.md, or one that this page had in 0.9.
 type printedJob struct {
 	name string
 	// text finds the block.
 	text string
+	// oldFile is set in place of text, and names a file of oldCopy.
+	oldFile string
 	// locksBuild is true if the job holds its scope from its start, and not only in `forgeyard run`.
 	locksBuild bool
 }
 
 var (
-	runOnGitLab  = printedJob{"run", "# GitLab CI", false}
-	componentJob = printedJob{"component", "extends: .lease", true}
-	runOnGitHub  = printedJob{"run", "# GitHub Actions", false}
-	actionJob    = printedJob{"action", "github-action@main", true}
+	runOnGitLab  = printedJob{name: "run", text: "# GitLab CI"}
+	componentJob = printedJob{name: "component", text: "templates/job.yml", locksBuild: true}
+	hiddenJob    = printedJob{name: "hidden-job", oldFile: "printed-job.yml", locksBuild: true}
+	runOnGitHub  = printedJob{name: "run", text: "# GitHub Actions"}
+	actionJob    = printedJob{name: "action", text: "github-action@main", locksBuild: true}
 )
 
 // queue is the place of a job that runs no script, because it waits for its scope.
@@ -105,7 +108,7 @@ func (r deadJob) String() string {
 }
 
 func listGitLabEndings(on executor, printed printedJob) []deadJob {
-	// Only the component notices a killed runner, and only if it can see the runner.
+	// Only the component and the hidden job notice a killed runner, and only if they can see it.
 	survivesRunner := !printed.locksBuild || on.name == docker.name
 	rows := []deadJob{
 		{cause: gitLabTimeout, during: deploy},
@@ -137,7 +140,7 @@ func listGitLabEndings(on executor, printed printedJob) []deadJob {
 		}
 		row.runner = "gitlab-" + on.name
 		row.printed = printed
-		row.start = func(d *deployment) { d.startPipeline(configured, d.readPrintedJob(printed.text)) }
+		row.start = func(d *deployment) { d.startPipeline(configured, d.readPrintedJob(printed)) }
 		row.awaitEnd = func(d *deployment) { d.awaitStatus() }
 		if row.cause.name == runnerKill.name {
 			row.awaitEnd = func(d *deployment) { d.awaitNoProcesses() }
@@ -166,7 +169,7 @@ func onWorker(runner string, flags []string, printed printedJob, rows []deadJob)
 		row.printed = printed
 		row.start = func(d *deployment) {
 			d.workerFlags = flags
-			d.startWorkflow(d.readPrintedJob(printed.text))
+			d.startWorkflow(d.readPrintedJob(printed))
 		}
 		row.awaitEnd = func(d *deployment) { d.awaitExit() }
 	}
@@ -186,8 +189,9 @@ func listDeadJobs() []deadJob {
 		}),
 	)
 	for _, on := range []executor{packagedShell, docker, plainShell, legacyShell} {
-		rows = append(rows, listGitLabEndings(on, componentJob)...)
-		rows = append(rows, listGitLabEndings(on, runOnGitLab)...)
+		for _, printed := range []printedJob{componentJob, hiddenJob, runOnGitLab} {
+			rows = append(rows, listGitLabEndings(on, printed)...)
+		}
 	}
 	for _, printed := range []printedJob{actionJob, runOnGitHub} {
 		rows = append(rows, onWorker("github", nil, printed, listGitHubEndings())...)
@@ -203,7 +207,7 @@ func TestDeadJobs_FreeTheirScopeWithoutAnOverlap(t *testing.T) {
 // These rows of the table are quick enough for the gate.
 func TestDeadJobs_StopUnderSu(t *testing.T) {
 	t.Parallel()
-	names := []string{"gitlab-su/run/cancel-in-build", "gitlab-su/component/cancel-in-build"}
+	names := []string{"gitlab-su/run/cancel-in-build", "gitlab-su/component/cancel-in-build", "gitlab-su/hidden-job/cancel-in-build"}
 	rows := slices.DeleteFunc(listDeadJobs(), func(row deadJob) bool { return !slices.Contains(names, row.String()) })
 	require.Len(t, rows, len(names))
 	runDeadJobs(t, rows)
@@ -276,7 +280,7 @@ func (r deadJob) runUnderLease(d *deployment, ready func()) {
 	if r.goesOn {
 		d.awaitWork(r.during, statedTime+5*time.Second)
 		d.letFinish(build, deploy)
-	} else if r.cause.name == gitLabCancel.name {
+	} else if r.cause.name == gitLabCancel.name && r.printed != componentJob { // its run has to stop build.sh itself
 		d.letFinish(build)
 	}
 

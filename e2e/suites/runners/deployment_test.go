@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -103,17 +104,21 @@ func (d *deployment) measureAfterlife(ended *pb.Lease) time.Duration {
 	return ended.GetEndedAt().AsTime().Sub(d.readLastWork(build, deploy, cleanUp))
 }
 
-// readPrintedJob returns the block of docs/ci.md that contains a text, with the scope of d.
-func (d *deployment) readPrintedJob(text string) string {
-	return strings.ReplaceAll(readRecipe(d.t, ciPage, text), pageScope, d.scope)
+// readPrintedJob returns the text of a job, with the scope of d.
+func (d *deployment) readPrintedJob(printed printedJob) string {
+	if printed.oldFile != "" {
+		return strings.ReplaceAll(readOldCopy(d.t, printed.oldFile), pageScope, d.scope)
+	}
+	return strings.ReplaceAll(readRecipe(d.t, ciPage, printed.text), pageScope, d.scope)
 }
+
+var scriptKey = regexp.MustCompile(`(?m)^( +)script:\n`)
 
 // startPipeline puts build.sh before the first line of the script.
 func (d *deployment) startPipeline(on executor, pipeline string) {
 	d.t.Helper()
-	const script = "  script:\n"
-	require.Contains(d.t, pipeline, script)
-	d.startOnGitLab(on, strings.Replace(pipeline, script, script+"    - ./build.sh\n", 1))
+	require.Regexp(d.t, scriptKey, pipeline)
+	d.startOnGitLab(on, scriptKey.ReplaceAllString(pipeline, "${0}${1}  - ./build.sh\n"))
 }
 
 // startWorkflow runs build.sh in place of the checkout.

@@ -104,7 +104,7 @@ func TestAction_LetsACleanupStepWriteBeforeTheNextJob(t *testing.T) {
 	require.Equal(t, cancelled, s.awaitEnding(t, prod))
 }
 
-func TestGitLabComponent_ReportsHowItsJobHasEnded(t *testing.T) {
+func TestHiddenJob_ReportsHowItsJobHasEnded(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	const cleanup = `forgeyard run --scope "$FORGEYARD_JOB_SCOPE" --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" -- true`
@@ -128,7 +128,7 @@ func TestGitLabComponent_ReportsHowItsJobHasEnded(t *testing.T) {
 			t.Parallel()
 			scope := "acme/environment:" + name
 			own := keys{"script": c.script, "after_script": beforeRelease("CI_JOB_STATUS=" + c.status + "; " + cleanup)}
-			j := s.newJob(t).startComponent(plainShell, inputs{"scope": scope}, own).awaitLog(holding)
+			j := s.newJob(t).startHiddenJob(plainShell, inputs{"scope": scope}, own).awaitLog(holding)
 
 			c.end(j)
 
@@ -140,11 +140,11 @@ func TestGitLabComponent_ReportsHowItsJobHasEnded(t *testing.T) {
 }
 
 // GitLab runs no after_script then. The timeout is that of the variable alone, so that it cannot precede the grant.
-func TestGitLabComponent_ReportsTheTimeoutOfItsJob(t *testing.T) {
+func TestHiddenJob_ReportsTheTimeoutOfItsJob(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	variables := keys{"CI_JOB_TIMEOUT": "1", "CI_JOB_STARTED_AT": ""}
 	own := keys{"variables": variables, "script": work, "after_script": []string{"true"}}
-	s.newJob(t).startComponent(plainShell, inputs{"scope": prod}, own)
+	s.newJob(t).startHiddenJob(plainShell, inputs{"scope": prod}, own)
 	require.Equal(t, ending{reason: lease.CallerGone, interruption: lease.JobTimeOver}, s.awaitEnding(t, prod))
 }

@@ -27,24 +27,24 @@ func withoutTie(printed string) string {
 	return endsWithJobInput.ReplaceAllString(printed, "ends-with-job: false$1")
 }
 
-// readDefaultComponentJob returns the component's job of docs/ci.md, without the input.
-func (d *deployment) readDefaultComponentJob() string {
-	return withDefaultTie(d.readPrintedJob(componentJob.text))
+// readDefaultHiddenJob returns the printed job of 0.9, without the input.
+func (d *deployment) readDefaultHiddenJob() string {
+	return withDefaultTie(d.readPrintedJob(hiddenJob))
 }
 
 // Neither job can see its runner, and neither releases its lease.
 func TestEndsWithJob_IsTheDefault(t *testing.T) {
 	t.Parallel()
 	runScenarios(t, []scenario{
-		{"component", func(t *testing.T, ready func()) {
+		{"hidden-job", func(t *testing.T, ready func()) {
 			d := newDeploymentOfOwnTeam(t)
-			d.startPipeline(docker, d.readDefaultComponentJob())
+			d.startPipeline(docker, d.readDefaultHiddenJob())
 			d.requireLeaseEndsWithJob(dropJob, ready)
 		}},
 		{"action", func(t *testing.T, ready func()) {
 			d := newDeploymentOfOwnTeam(t)
 			d.workerFlags = []string{"--container"}
-			d.startWorkflow(withDefaultTie(d.readPrintedJob(actionJob.text)))
+			d.startWorkflow(withDefaultTie(d.readPrintedJob(actionJob)))
 			d.requireLeaseEndsWithJob(syscall.SIGKILL, ready)
 		}},
 	})
@@ -64,7 +64,7 @@ func (d *deployment) requireLeaseEndsWithJob(end syscall.Signal, ready func()) {
 func TestEndsWithJob_ReachesTheAuthorityOnlyIfTrue(t *testing.T) {
 	t.Parallel()
 	s := newTeamSite(t)
-	for runner, w := range wrappers {
+	for runner, w := range acquiringWrappers {
 		for name, value := range map[string]string{"default": "", "true": "true", "false": "false"} {
 			t.Run(runner+"/"+name, func(t *testing.T) {
 				t.Parallel()
@@ -83,7 +83,7 @@ func TestEndsWithJob_ReachesTheAuthorityOnlyIfTrue(t *testing.T) {
 func TestEndsWithJob_RejectsAnotherValue(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	for runner, w := range wrappers {
+	for runner, w := range acquiringWrappers {
 		t.Run(runner, func(t *testing.T) {
 			j := w.start(s.newJob(t), inputs{"scope": prod, "ends-with-job": "always"}, "touch started")
 			w.awaitEnd(j)
@@ -98,15 +98,15 @@ func TestEndsWithJob_HasNoOtherEffect(t *testing.T) {
 	runScenarios(t, []scenario{
 		{"renewal-revives-no-lease", renewAfterEnd},
 		{"renewal-takes-no-lease", renewAfterRefusal},
-		{"lease-of-component-lasts-if-false", func(t *testing.T, ready func()) {
+		{"lease-of-hidden-job-lasts-if-false", func(t *testing.T, ready func()) {
 			d := newDeploymentOfOwnTeam(t)
-			d.startPipeline(docker, withoutTie(d.readPrintedJob(componentJob.text)))
+			d.startPipeline(docker, withoutTie(d.readPrintedJob(hiddenJob)))
 			d.requireLeaseOutlastsJob(dropJob, ready)
 		}},
 		{"lease-of-action-lasts-if-false", func(t *testing.T, ready func()) {
 			d := newDeploymentOfOwnTeam(t)
 			d.workerFlags = []string{"--container"}
-			d.startWorkflow(withoutTie(d.readPrintedJob(actionJob.text)))
+			d.startWorkflow(withoutTie(d.readPrintedJob(actionJob)))
 			d.requireLeaseOutlastsJob(syscall.SIGKILL, ready)
 		}},
 	})
@@ -168,23 +168,27 @@ func TestEndsWithJob_WorksWithThePreviousRelease(t *testing.T) {
 		"default-previous-programs": {thisRelease, previousRelease, previousRelease, true},
 		"default-previous-sidecar":  {thisRelease, thisRelease, previousRelease, true},
 	} {
-		for _, printed := range []printedJob{componentJob, actionJob} {
+		for _, printed := range []printedJob{componentJob, hiddenJob, actionJob} {
+			repeatsOtherRow := printed == componentJob && (c.isDefault || c.copy == previousRelease)
+			if repeatsOtherRow { // the component has no such input, and no previous copy
+				continue
+			}
 			t.Run(name+"/"+printed.name, func(t *testing.T) {
 				t.Parallel()
 				m := newTeam(t, c.sidecar).withRunner(t, installedSidecar())
 				m.install(t, c.command)
 				d := m.newDeployment(t)
-				text := d.readPrintedJob(printed.text)
+				text := d.readPrintedJob(printed)
 				if c.isDefault {
 					text = withDefaultTie(text)
 				}
 				if c.copy == previousRelease {
 					d.deployDir = filepath.Join(checkout, "deploy")
 				}
-				if printed == componentJob {
-					d.startPipeline(packagedShell, text)
-				} else {
+				if printed == actionJob {
 					d.startWorkflow(text)
+				} else {
+					d.startPipeline(packagedShell, text)
 				}
 				next := d.queueNextJobDuring(build)
 

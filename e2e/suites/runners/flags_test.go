@@ -22,7 +22,7 @@ var acceptedFlags = []string{
 
 func joinLines(lines ...string) string { return strings.Join(lines, "\n") }
 
-// forEachWrapper runs a test for the Action and for the component, each at a site of its own.
+// forEachWrapper runs a test for each wrapper, at a site of its own.
 func forEachWrapper(t *testing.T, test func(t *testing.T, s *site, w wrapper)) {
 	for name, w := range wrappers {
 		t.Run(name, func(t *testing.T) {
@@ -110,15 +110,15 @@ func TestFlags_RejectsALineThatIsNotOneFlag(t *testing.T) {
 		"comment":          {"--operation rollback # to 41", "--operation has a comment"},
 		"space before =":   {"--operation = rollback", "--operation has a space beside ="},
 		"space after =":    {"--operation= rollback", "--operation has a space beside ="},
-		"keep":             {"--keep-for 1h", "--keep-for needs --lineage"},
-		"if kept":          {"--if-kept", "--if-kept needs --lineage"},
+		"keep":             {"--keep-for 1h", "--keep-for:? needs --lineage"},
+		"if kept":          {"--if-kept", "--if-kept:? needs --lineage"},
 	}
 	forEachWrapper(t, func(t *testing.T, s *site, w wrapper) {
 		for name, c := range rows {
 			t.Run(name, func(t *testing.T) {
 				j := s.newJob(t)
 				log := w.runToEnd(j, inputs{"scope": prod, "flags": c.flags}, "touch started")
-				require.Contains(t, log, c.message)
+				require.Regexp(t, c.message, log)
 				require.NotContains(t, log, "secret")
 				require.NoFileExists(t, j.path("repo/started"))
 			})
@@ -127,24 +127,23 @@ func TestFlags_RejectsALineThatIsNotOneFlag(t *testing.T) {
 }
 
 // A new flag of `forgeyard acquire` fails this test until it is accepted or refused.
-func TestFlags_RejectsTheFlagsOfTheWrapper(t *testing.T) {
+func TestFlags_RejectsTheFlagsOfTheAction(t *testing.T) {
 	t.Parallel()
-	forEachWrapper(t, func(t *testing.T, s *site, w wrapper) {
-		_, help := s.RunAsJob(s.runner, "acquire", "--help")
-		names := []string{"help"}
-		for _, match := range regexp.MustCompile(`(?m)^  (?:-\w,|   ) --([a-z-]+)`).FindAllStringSubmatch(help, -1) {
-			if !slices.Contains(acceptedFlags, match[1]) {
-				names = append(names, match[1])
-			}
+	s := newSite(t)
+	_, help := s.RunAsJob(s.runner, "acquire", "--help")
+	names := []string{"help"}
+	for _, match := range regexp.MustCompile(`(?m)^  (?:-\w,|   ) --([a-z-]+)`).FindAllStringSubmatch(help, -1) {
+		if !slices.Contains(acceptedFlags, match[1]) {
+			names = append(names, match[1])
 		}
-		require.Subset(t, names, []string{"scope", "format", "socket", "config"})
-		for _, name := range names {
-			t.Run(name, func(t *testing.T) {
-				log := w.runToEnd(s.newJob(t), inputs{"scope": prod, "flags": "--" + name + " 1"}, "true")
-				require.Regexp(t, "flags: --"+name+" is (set by|reserved for) the", log)
-			})
-		}
-	})
+	}
+	require.Subset(t, names, []string{"scope", "format", "socket", "config"})
+	for _, name := range names {
+		t.Run(name, func(t *testing.T) {
+			log := wrappers["action"].runToEnd(s.newJob(t), inputs{"scope": prod, "flags": "--" + name + " 1"}, "true")
+			require.Regexp(t, "flags: --"+name+" is (set by|reserved for) the", log)
+		})
+	}
 }
 
 func TestFlags_RollbackIsNotReplacedAndOverridesAFreeze(t *testing.T) {
@@ -174,9 +173,10 @@ func TestFlags_KeepAScopeOnlyAfterASuccess(t *testing.T) {
 		require.Contains(t, log, "is kept for the next job of pipeline-77")
 		s.requireHeld(t, prod)
 
-		log = w.runToEnd(s.newJob(t), inputs{"scope": prod, "flags": joinLines(keep, "--if-kept")}, step+" && false")
+		failing := s.newJob(t)
+		w.runToEnd(failing, inputs{"scope": prod, "flags": joinLines(keep, "--if-kept")}, step+" && touch started && false")
 
-		require.Contains(t, log, prod+" is released")
+		require.FileExists(t, failing.path("repo/started"))
 		s.requireFree(t, prod)
 	})
 }
@@ -218,13 +218,13 @@ func TestFlags_LineageServesLaterUsesOfTheAction(t *testing.T) {
 	s.runForgeyard(t, s.other, 0, "run", "--scope", prod, "--lineage", "pipeline-77", "--if-kept", "--", "true")
 }
 
-func TestFlags_LineageServesTheAfterScriptOfTheComponent(t *testing.T) {
+func TestFlags_LineageServesTheAfterScriptOfTheHiddenJob(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	with := inputs{"scope": prod, "flags": joinLines("--lineage=gitlab-$CI_PIPELINE_ID", "--link=https://example.com/changes/7")}
 	const cleanup = `forgeyard renew --lineage gitlab-77 && forgeyard run --lock-only --scope ` + prod + ` --lineage gitlab-77 -- touch cleaned`
 
-	j := s.newJob(t).startComponent(plainShell.with("-id=77"), with, keys{"script": "true", "after_script": beforeRelease(cleanup)})
+	j := s.newJob(t).startHiddenJob(plainShell.with("-id=77"), with, keys{"script": "true", "after_script": beforeRelease(cleanup)})
 
 	require.Equal(t, "success", j.awaitStatus())
 	require.FileExists(t, j.path("repo/cleaned"))

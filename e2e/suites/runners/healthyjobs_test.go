@@ -13,13 +13,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// This file has jobs of the component that are slow, but alive. They have the default of ends-with-job.
+// This file has jobs with the hidden job of 0.9 that are slow, but alive. They have the default of ends-with-job.
 // incidents_test.go has what happens around them.
 
 const (
 	// patientWait outlasts each healthy job.
 	patientWait = 10 * time.Minute
-	// ownAfterScript is the example whose job cleans up in its after_script.
+	// ownAfterScript is the example of 0.9 whose job cleans up in its after_script.
 	ownAfterScript = "after-script.yml"
 )
 
@@ -51,7 +51,7 @@ func newDeploymentOfOwnTeam(t *testing.T) *deployment {
 }
 
 func (d *deployment) readJobWithOwnAfterScript() string {
-	printed := withDefaultTie(readExample(d.t, ownAfterScript))
+	printed := withDefaultTie(readOldCopy(d.t, ownAfterScript))
 	return strings.ReplaceAll(printed, prod, d.scope)
 }
 
@@ -113,7 +113,7 @@ func listSlowAfterScripts() (rows []scenario) {
 			}})
 			rows = append(rows, scenario{"gap/" + on.name + "/" + status, func(t *testing.T, ready func()) {
 				d := newDeploymentOfOwnTeam(t)
-				next := d.endDeployment(on.with("-gap=30s"), d.readDefaultComponentJob(), status)
+				next := d.endDeployment(on.with("-gap=30s"), d.readDefaultHiddenJob(), status)
 				ready()
 				d.requireOwnRelease(next, status)
 			}})
@@ -142,7 +142,7 @@ func listSlowTraps() (rows []scenario) {
 			rows = append(rows, scenario{"trap/" + on.name + "/" + name, func(t *testing.T, ready func()) {
 				d := newDeploymentOfOwnTeam(t)
 				d.writeScript("careful", careful)
-				beforeScript, _, _ := strings.Cut(d.readDefaultComponentJob(), "  script:\n")
+				beforeScript, _, _ := strings.Cut(d.readDefaultHiddenJob(), "  script:\n")
 				d.startOnGitLab(on, beforeScript+"  script: |\n    "+line+"\n")
 				next := d.queueNextJobDuring(deploy)
 				ready()

@@ -15,8 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// This file has the incidents that a healthy job of the component outlasts. They happen during its locked line,
-// because a `forgeyard run` would keep the lease by itself.
+// This file has the incidents that a healthy job with the hidden job of 0.9 outlasts. They happen during its locked
+// line, because a `forgeyard run` would keep the lease by itself.
 
 // incidentTime is longer than longestAfterlife, and shorter than the grace of a session.
 const incidentTime = time.Minute
@@ -37,7 +37,7 @@ func listIncidents() []scenario {
 		} {
 			rows = append(rows, scenario{name + "/" + on.name, func(t *testing.T, ready func()) {
 				d := newDeploymentOfOwnTeam(t)
-				d.startPipeline(on, d.readDefaultComponentJob())
+				d.startPipeline(on, d.readDefaultHiddenJob())
 				d.requireOutlasts(incident, ready)
 			}})
 		}
@@ -106,7 +106,7 @@ func (d *deployment) upgradeAuthority() {
 
 func outlastUpgrade(t *testing.T, ready func()) {
 	d := newTeam(t, previousRelease).withRunner(t, installedSidecar()).newDeployment(t)
-	d.startPipeline(packagedShell, d.readPrintedJob(componentJob.text))
+	d.startPipeline(packagedShell, d.readPrintedJob(hiddenJob))
 	upgrade := func(d *deployment) {
 		d.upgradeAuthority()
 		d.restartSidecar()
@@ -118,7 +118,7 @@ func outlastUpgrade(t *testing.T, ready func()) {
 func outlastUpgradeOfSidecar(t *testing.T, ready func()) {
 	d := newTeam(t, previousRelease).withRunner(t, installedSidecar()).newDeployment(t)
 	d.upgradeAuthority()
-	d.startPipeline(docker, d.readPrintedJob(componentJob.text))
+	d.startPipeline(docker, d.readPrintedJob(hiddenJob))
 	d.requireOutlasts((*deployment).restartSidecar, ready)
 }
 
@@ -137,7 +137,7 @@ func outlastSlowDisk(t *testing.T, ready func()) {
 	require.NoError(t, err)
 	t.Cleanup(disk.Unmount)
 	d := m.withRunner(t, config).newDeployment(t)
-	d.startPipeline(packagedShell, d.readDefaultComponentJob())
+	d.startPipeline(packagedShell, d.readDefaultHiddenJob())
 
 	stallDisk := func(d *deployment) {
 		disk.Delay(incidentTime)
@@ -160,7 +160,7 @@ func outlastLostSocket(t *testing.T, ready func()) {
 	d := m.withRunner(t, config).newDeployment(t)
 	mounted := shortdir.New(t)
 	d.env = append(d.env, "FORGEYARD_SOCKET="+mounted+"/sidecar.sock")
-	d.startPipeline(docker.with("-volume="+folder+":"+mounted), d.readDefaultComponentJob())
+	d.startPipeline(docker.with("-volume="+folder+":"+mounted), d.readDefaultHiddenJob())
 	next := d.queueNextJobDuring(build)
 	ready()
 
@@ -182,7 +182,7 @@ func outlastLostSocket(t *testing.T, ready func()) {
 // releaseDuringOutage begins the outage in the last line of the script. Nothing renews the lease after that line.
 func (d *deployment) releaseDuringOutage(on executor, ready func()) {
 	d.letFinish(build, deploy)
-	d.startPipeline(on, d.readDefaultComponentJob()+"    - ./cleanup.sh\n")
+	d.startPipeline(on, d.readDefaultHiddenJob()+"    - ./cleanup.sh\n")
 	next := d.queueNextJobDuring(cleanUp)
 	bystander := d.team.newDeployment(d.t) // it has no lease, and its work measures the outage
 	bystander.start("./build.sh")

@@ -15,9 +15,10 @@ func TestAScopeIsHeldUntilItsJobEnds(t *testing.T) {
 	t.Parallel()
 	s := newSiteWithFreeCancels(t)
 	runners := map[string]func(j *job, scope string) *job{
-		"act":    func(j *job, scope string) *job { return j.startAct(inputs{"scope": scope}) },
-		"github": func(j *job, scope string) *job { return j.startWorker([]inputs{{"scope": scope}}, work) },
-		"gitlab": func(j *job, scope string) *job { return j.startGitLab(inputs{"scope": scope}, nil) },
+		"act":        func(j *job, scope string) *job { return j.startAct(inputs{"scope": scope}) },
+		"github":     func(j *job, scope string) *job { return j.startWorker([]inputs{{"scope": scope}}, work) },
+		"gitlab":     func(j *job, scope string) *job { return j.startGitLab(inputs{"scope": scope}) },
+		"hidden-job": func(j *job, scope string) *job { return j.startHiddenJobLocally(inputs{"scope": scope}, nil) },
 	}
 	ends := map[string]func(*job){
 		"success": func(j *job) { j.finishWork(0) },
@@ -38,7 +39,9 @@ func TestAScopeIsHeldUntilItsJobEnds(t *testing.T) {
 					require.Equal(t, name == "success", succeeded)
 				}
 				s.requireFree(t, scope)
-				if name != "kill" && runner+"/"+name != "gitlab/cancel" { // gitlab-ci-local runs no after_script then
+				skipsAfterScript := runner == "hidden-job" && name == "cancel" // only under gitlab-ci-local
+				releasesInOwnStep := runner != "gitlab" && name != "kill" && !skipsAfterScript
+				if releasesInOwnStep {
 					require.Contains(t, j.readLog(), scope+" is released")
 				}
 			})
@@ -103,8 +106,9 @@ func TestAJobHoldsAnyFreeDevicesUntilItEnds(t *testing.T) {
 	t.Parallel()
 	with := inputs{"any": "model=Pixel 8\nmodel=Pixel 8\n"}
 	for name, start := range map[string]func(*job) *job{
-		"action":    func(j *job) *job { return j.startWorker([]inputs{with}, work) },
-		"component": func(j *job) *job { return j.startGitLab(with, nil) },
+		"action":     func(j *job) *job { return j.startWorker([]inputs{with}, work) },
+		"component":  func(j *job) *job { return j.startGitLab(with) },
+		"hidden-job": func(j *job) *job { return j.startHiddenJobLocally(with, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -129,7 +133,7 @@ func TestThePostStepFailsAfterALostLease(t *testing.T) {
 	require.Contains(t, j.readLog(), "had ended before")
 }
 
-func TestAGitLabJobKeepsItsOwnScripts(t *testing.T) {
+func TestHiddenJob_KeepsTheScriptsOfItsJob(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	keys := map[string]any{"variables": map[string]string{"TARGET": "eu"}}
@@ -141,7 +145,7 @@ func TestAGitLabJobKeepsItsOwnScripts(t *testing.T) {
 		require.NoError(t, yaml.Unmarshal([]byte(text), &document))
 		keys[key] = document.Content[0]
 	}
-	j := s.newJob(t).startGitLab(inputs{"scope": "acme/environment:$TARGET acme/environment:shared"}, keys).awaitLog(holding)
+	j := s.newJob(t).startHiddenJobLocally(inputs{"scope": "acme/environment:$TARGET acme/environment:shared"}, keys).awaitLog(holding)
 	s.requireHeld(t, "acme/environment:shared")
 	j.finishWork(0)
 	require.True(t, j.awaitExit())
@@ -151,13 +155,13 @@ func TestAGitLabJobKeepsItsOwnScripts(t *testing.T) {
 
 func TestAGitLabJobWithoutItsScopeDoesNotRun(t *testing.T) {
 	t.Parallel()
-	j := newSite(t).newJob(t).startGitLab(inputs{"scope": "prod"}, nil)
+	j := newSite(t).newJob(t).startGitLab(inputs{"scope": "prod"})
 	require.False(t, j.awaitExit())
 	require.Contains(t, j.readLog(), `"prod"`)
 	require.NotContains(t, j.readLog(), "> holds with epoch")
 }
 
-func TestAGitLabLeaseEndsWithTheTimeoutOfItsJob(t *testing.T) {
+func TestHiddenJob_EndsItsLeaseWithTheTimeoutOfItsJob(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	started := time.Now().Add(-90 * time.Minute).Format(time.RFC3339)
@@ -169,7 +173,7 @@ func TestAGitLabLeaseEndsWithTheTimeoutOfItsJob(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			with := inputs{"scope": "acme/environment:" + name, "for": c.input}
-			j := s.newJob(t).startComponent(plainShell.with("-timeout="+c.timeout), with, own)
+			j := s.newJob(t).startHiddenJob(plainShell.with("-timeout="+c.timeout), with, own)
 			require.Equal(t, "success", j.awaitStatus())
 			require.Regexp(t, "for at most "+c.lasts, j.readLog())
 		})

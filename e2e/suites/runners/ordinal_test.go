@@ -10,10 +10,11 @@ import (
 // refused is the exit code of a run whose ordinal is too low.
 const refused = 117
 
-// holders start a job that holds its scopes by the action or by the component.
+// holders start a job that holds its scopes by the action, the component, or the hidden job of 0.9.
 var holders = map[string]func(*job, inputs) *job{
-	"action":    func(j *job, with inputs) *job { return j.startAct(with) },
-	"component": func(j *job, with inputs) *job { return j.startGitLab(with, nil) },
+	"action":     func(j *job, with inputs) *job { return j.startAct(with) },
+	"component":  func(j *job, with inputs) *job { return j.startGitLab(with) },
+	"hidden-job": func(j *job, with inputs) *job { return j.startHiddenJobLocally(with, nil) },
 }
 
 func TestOrdinal_RefusesAnOlderBuildOnlyAfterASuccess(t *testing.T) {

@@ -55,7 +55,7 @@ func TestReopenAfter_CoversTheTimeoutOfAGitLabJob(t *testing.T) {
 	const step = `exec forgeyard run --scope "$FORGEYARD_SCOPE" -- sh -c '
 		while forgeyard run --scope "$FORGEYARD_SCOPE" -- true; do sleep 0.5; done
 		` + work + `'`
-	j := s.newJob(t).startComponent(plainShell, inputs{"scope": prod, "for": "15s"}, keys{"script": step})
+	j := s.newJob(t).startHiddenJob(plainShell, inputs{"scope": prod, "for": "15s"}, keys{"script": step})
 
 	j.awaitLog(holding).signal(dropJob)
 

@@ -69,7 +69,7 @@ func TestSharedFencedStep_RunsBesideTheKeepOfItsPipeline(t *testing.T) {
 func TestFlags_KeepAScopeDespiteAFailureButNotACancel(t *testing.T) {
 	t.Parallel()
 	with := inputs{"scope": prod, "flags": joinLines("--lineage=kim", "--keep-for=1h", "--keep-despite-failure")}
-	cancel := map[string]syscall.Signal{"action": syscall.SIGINT, "component": cancelJob}
+	cancel := map[string]syscall.Signal{"action": syscall.SIGINT, "component": cancelJob, "hidden-job": cancelJob}
 	for name, w := range wrappers {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -129,7 +129,7 @@ type job struct {
 	cmd  *exec.Cmd
 	gone chan struct{}
 
-	// deployDir has the component and the Action that the stand-ins run.
+	// deployDir has the Action that the stand-in runs.
 	deployDir string
 	// workerFlags are for the stand-in for GitHub's runner.
 	workerFlags []string
@@ -328,15 +328,16 @@ func (j *job) runAct(args ...string) *job {
 	return j.start(findProgram(j.t, "act"), append(args, "-P", "self-hosted=-self-hosted", "--no-cache-server", "--action-offline-mode", "--container-daemon-socket", "-")...)
 }
 
-func (j *job) startGitLab(with inputs, keys map[string]any) *job {
+// startGitLab runs work in a job of the component, under gitlab-ci-local.
+func (j *job) startGitLab(with inputs) *job {
 	j.t.Helper()
-	deploy := map[string]any{"extends": ".lease", "script": []string{work}}
-	maps.Copy(deploy, keys)
-	j.writeYAML("repo/.gitlab-ci.yml", map[string]any{
-		"include": []any{map[string]any{"local": "gitlab/templates/lease.yml", "inputs": with}}, "deploy": deploy,
-	})
-	j.createRepository("gitlab")
-	return j.runGitLab("deploy")
+	return j.startPrintedPipeline(formatComponent(j.t, with, keys{"script": work}))
+}
+
+// startHiddenJobLocally is startGitLab for a job that extends the hidden job of 0.9, and has these keys of its own.
+func (j *job) startHiddenJobLocally(with inputs, own keys) *job {
+	j.t.Helper()
+	return j.startPrintedPipeline(formatHiddenJob(j.t, with, withKeys(own, keys{"script": []string{work}})))
 }
 
 // runGitLab runs gitlab-ci-local under the process name of GitLab's runner.

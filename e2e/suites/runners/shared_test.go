@@ -75,10 +75,12 @@ func TestShared_AdmitsOnlySharedJobs(t *testing.T) {
 			return j.startPrintedWorkflow("jobs:\n  test:\n    runs-on: self-hosted\n    steps:\n      - uses: actions/checkout@v4\n" + steps)
 		},
 		"component": func(j *job) *job {
-			with := inputs{"scope": staging, "shared": "true", "ends-with-job": "true"}
-			return j.startComponent(plainShell, with, keys{"script": step})
+			return j.startPrintedPipeline(formatComponent(j.t, sharedUse, keys{"script": "./test.sh"}))
 		},
-		"gitlab-ci-local": func(j *job) *job {
+		"run-in-component": func(j *job) *job {
+			return j.startPrintedPipeline(formatComponent(j.t, sharedUse, keys{"script": step}))
+		},
+		"hidden-job": func(j *job) *job {
 			const include = `include: [{local: templates/lease.yml, inputs: {scope: "` + staging + `", shared: true}}]`
 			return j.startPrintedPipeline(include + "\ndeploy: {extends: .lease, script: ['" + step + "']}\n")
 		},
@@ -93,12 +95,10 @@ func TestShared_AdmitsOnlySharedJobs(t *testing.T) {
 
 			s.requireShared(t, staging)
 			j.finishWork(0)
-			if name == "component" { // this runner outlives its job
-				require.Equal(t, "success", j.awaitStatus())
-			} else {
-				require.True(t, j.awaitExit())
+			require.True(t, j.awaitExit())
+			if !strings.Contains(name, "component") { // a run releases in silence
+				require.Contains(t, j.readLog(), staging+" is released")
 			}
-			require.Contains(t, j.readLog(), staging+" is released")
 			s.requireFree(t, staging)
 		})
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
-// wrapper is the Action or the component, under the stand-in for its runner.
+// wrapper is the Action, the component or the hidden job of 0.9, under the stand-in for its runner.
 type wrapper struct {
 	start    func(j *job, with inputs, script string) *job
 	awaitEnd func(*job)
@@ -20,25 +20,24 @@ var wrappers = map[string]wrapper{
 		start:    func(j *job, with inputs, script string) *job { return j.startWorker([]inputs{with}, script) },
 		awaitEnd: func(j *job) { j.awaitExit() },
 	},
-	"component": {
-		start: func(j *job, with inputs, script string) *job {
-			return j.startComponent(plainShell, with, keys{"script": script})
-		},
+	"component":  wrapOnGitLab(plainShell, (*job).startComponent),
+	"hidden-job": wrapOnGitLab(plainShell, (*job).startHiddenJob),
+}
+
+// acquiringWrappers use `forgeyard acquire`, and have the input ends-with-job.
+var acquiringWrappers = map[string]wrapper{"action": wrappers["action"], "hidden-job": wrappers["hidden-job"]}
+
+func wrapOnGitLab(on executor, start func(*job, executor, inputs, keys) *job) wrapper {
+	return wrapper{
+		start:    func(j *job, with inputs, script string) *job { return start(j, on, with, keys{"script": script}) },
 		awaitEnd: func(j *job) { j.awaitStatus() },
-	},
+	}
 }
 
 // place is where a job runs, beside a sidecar of the user jobUser.
 type place struct {
 	wrapper     wrapper
 	workerFlags []string
-}
-
-var componentInDocker = wrapper{
-	start: func(j *job, with inputs, script string) *job {
-		return j.startComponent(docker, with, keys{"script": script})
-	},
-	awaitEnd: wrappers["component"].awaitEnd,
 }
 
 // The policy has no timed block, so only the stop of the step keeps the next job waiting.
@@ -56,10 +55,12 @@ func TestForceRelease_StopsTheRunningStepBeforeTheNextJob(t *testing.T) {
 func TestForceRelease_StopsTheStepOfRoot(t *testing.T) {
 	t.Parallel()
 	for name, at := range map[string]place{
-		"action":                   {wrapper: wrappers["action"]},
-		"action in a container":    {wrapper: wrappers["action"], workerFlags: []string{"--container"}},
-		"component":                {wrapper: wrappers["component"]},
-		"component in a container": {wrapper: componentInDocker},
+		"action":                    {wrapper: wrappers["action"]},
+		"action in a container":     {wrapper: wrappers["action"], workerFlags: []string{"--container"}},
+		"component":                 {wrapper: wrappers["component"]},
+		"component in a container":  {wrapper: wrapOnGitLab(docker, (*job).startComponent)},
+		"hidden job":                {wrapper: wrappers["hidden-job"]},
+		"hidden job in a container": {wrapper: wrapOnGitLab(docker, (*job).startHiddenJob)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -51,13 +51,15 @@ const (
 	viaRun    way = "via"
 	action    way = "action"
 	component way = "component"
+	// oldComponent is a copy of the hidden job of 0.9.
+	oldComponent way = "hidden-job"
 )
 
 func (s standIn) listWays() []way {
 	if s.gitLab == nil {
 		return []way{localRun, viaRun, action}
 	}
-	return []way{localRun, viaRun, component}
+	return []way{localRun, viaRun, component, oldComponent}
 }
 
 // jobEndings are the rows. The slowest comes first.
@@ -109,7 +111,7 @@ var jobEndings = []struct {
 		epoch := c.team.readEpoch(c.t, c.scope)
 		c.cancelBesideOtherEnding()
 		c.forceRelease(epoch)
-		if c.way == component && c.on.name != docker.name {
+		if c.way == oldComponent && c.on.name != docker.name {
 			// The cancel kills the script first. The command then descends from none, so the sidecar spares it.
 			next.awaitExit()
 			require.Contains(c.t, []int{0, overlapCode}, next.cmd.ProcessState.ExitCode())

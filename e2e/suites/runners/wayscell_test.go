@@ -24,7 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
-var withPreviousRelease = flag.Bool("previous-release", false, "run TestWays with the programs, the Action and the component of the previous release")
+var withPreviousRelease = flag.Bool("previous-release", false, "run TestWays with the programs and the Action of the previous release")
 
 const (
 	startEvent = "start"
@@ -173,6 +173,8 @@ func (c *cell) startJob() {
 		j.startWorker([]inputs{with}, "exec "+line)
 	case c.way == component:
 		j.startComponent(c.on.gitLab.with(grace), with, script)
+	case c.way == oldComponent:
+		j.startHiddenJob(c.on.gitLab.with(grace), with, script)
 	case c.on.gitLab == nil:
 		j.startWorker(nil, line+"\necho done")
 	default:
@@ -183,7 +185,7 @@ func (c *cell) startJob() {
 }
 
 func (c *cell) startWork() {
-	if c.way == component { // a cancel signals only the script around the command
+	if c.way == oldComponent { // a cancel signals only the script around the command
 		c.podGrace = shortPodGrace
 	}
 	c.startJob()

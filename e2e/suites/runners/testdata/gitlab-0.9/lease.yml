@@ -99,6 +99,9 @@ spec:
         done
         if [ -r "/proc/$pid/comm" ]; then echo "$pid"; fi
       )
+      forgeyard_can_stop_steps() { # false beside a forgeyard or a sidecar of 0.8. A sidecar that is down may be of that release
+        case $(forgeyard sidecar abilities 2>/dev/null) in *job-steps*) ;; *) return 1 ;; esac
+      }
       forgeyard_choose_tie() { # prints the flags with which the lease ends with the job. $1 is the shell of this script
         case "${FORGEYARD_JOB_ENDS_WITH_JOB:-is }" in
           "is " | is) ;;
@@ -109,7 +112,7 @@ spec:
             return 2
             ;;
         esac
-        echo "--job-pid=$1"
+        if forgeyard_can_stop_steps; then echo "--job-pid=$1"; fi
       }
       forgeyard_acquire() ( # holds the scopes or devices until the job ends
         set -f -- "--lineage=gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" "--holder=$(forgeyard_make_holder)" # a later flag replaces these
