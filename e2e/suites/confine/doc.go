@@ -42,6 +42,9 @@
 //   - Without a flag and a provider, no stale write reaches Postgres, a container ends with its lease and gets the timed
 //     block, and healthy jobs behave the same (TestUsualSockets_NoStaleWriteReachesPostgres, TestUsualSockets_OfDocker,
 //     TestUsualSockets_AHealthyJobDoesNotNoticeTheCoverOfPostgres).
+//   - No stale write of a run, a run on a device, the Action or the component lands over TCP, UDP, or the socket of Docker
+//     or Postgres (TestWriters_NoneGoesAroundTheFence). Only a tied device has no fence (TestDefaultFence_OnDevices).
+//   - A killed program in Go, Python or HTTP blocks its scope (TestKilledProgram_BlocksItsScopeUnlessItIsAController).
 //   - Many connections at once all succeed, and leave nothing behind (TestManyConnections).
 //   - With the recipe of docs/guides/remote-work.md, Postgres ends the statement of a cancelled job
 //     (TestPostgresRecipe_EndsTheStatementOfACancelledJob, TestPostgresRecipe_EndsTheStatementAfterANetworkFailure).

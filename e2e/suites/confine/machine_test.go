@@ -33,7 +33,7 @@ const (
 	machineNetwork = "/proc/self/ns/net"
 
 	path          = "/usr/sbin:/usr/bin:/sbin:/bin"
-	sidecarSocket = "/run/forgeyard-sidecar/sidecar.sock"
+	sidecarSocket = "/run/forgeyard-sidecar/local.sock"
 
 	authorityConfig = "/etc/forgeyard/authority.yaml"
 	sidecarConfig   = "/etc/forgeyard/sidecar.yaml"
