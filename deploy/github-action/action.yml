@@ -1,6 +1,6 @@
 # docs/ci.md explains this action, and docs/guides/pipelines.md its limits.
 name: Forgeyard lease
-description: Lock scopes until the job ends. To fence a run step too, start its command with forgeyard run
+description: Hold scopes until the job ends, and fence its later run steps if a scope deploys
 inputs:
   scope:
     description: The scopes, as tenant/kind:name, between spaces or line breaks. Without this input and any, the action only starts a sidecar
@@ -22,7 +22,7 @@ inputs:
   ordinal:
     description: The number of this build, such as github.run_id. It is recorded if the job succeeds, and jobs with a lower number are refused from then on
   flags:
-    description: Further flags of forgeyard acquire, such as --operation=rollback. One on each line, without quotes. A flag that has an input is refused
+    description: Further flags of forgeyard acquire, such as --operation=rollback. One on each line, without quotes. A flag that has an input is refused. With --lock-only, no step is fenced
   sidecar-config:
     description: A sidecar.yaml. If no sidecar runs, the action starts one with it for this job. For --confine, give it the provider connect://*
   audience:

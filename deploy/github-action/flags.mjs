@@ -11,6 +11,9 @@ const flagsWithAnInput = ["scope", "any", "shared", "wait", "for", "ends-with-jo
 /** These would untie the lease from its job, hide it from the steps or the release, or acquire nothing. */
 const reservedFlags = ["format", "with-key", "pid", "job-pid", "since", "socket", "config", "site", "output", "help"];
 
+/** A flag of forgeyard run, which the action takes too. */
+export const lockOnlyFlag = "lock-only";
+
 /** --name, --name=value or --name value. */
 const flagPattern = /^--([a-z][a-z-]*)(?:(?:=|\s+)(.*))?$/s;
 
@@ -23,7 +26,7 @@ export async function readFlags(cancel) {
   const flags = lines.filter(Boolean).map(parseFlag);
   for (const flag of flags) {
     checkFlag(flag);
-    if (flag.value === undefined) await checkTakesNoValue(flag.name, cancel);
+    if (flag.value === undefined && flag.name !== lockOnlyFlag) await checkTakesNoValue(flag.name, cancel);
   }
   return flags;
 }
@@ -46,6 +49,7 @@ function checkFlag({ name, value }) {
   if (flagsWithAnInput.includes(name)) throw refuse(`is set by the action. Use the input ${name} instead`);
   if (reservedFlags.includes(name)) throw refuse("is reserved for the action. Remove it");
   if (value === "") throw refuse("has an empty value. Give it one, or remove the line");
+  if (name === lockOnlyFlag && !["true", "false", undefined].includes(value)) throw refuse("must be true or false, or have no value");
   const isFreeText = name === "override-freeze";
   if (!isFreeText && /\s--/.test(` ${value}`)) throw refuse("is followed by another flag. Put each flag on a line of its own");
   const decidesByExactText = name === "operation" || name === "lineage";

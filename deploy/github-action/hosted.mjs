@@ -1,4 +1,4 @@
-// Sets up a hosted runner for the fence of `forgeyard run`, as the package does on other machines.
+// Sets up a hosted runner for the fence of its steps and of `forgeyard run`, as the package does on other machines.
 
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
@@ -33,7 +33,7 @@ function loadAppArmorProfile(program) {
 function setUpEntrance(entrance) {
   if (!existsSync(entrance)) return; // a run that needs it says so
   const failure = runAsRoot(["setcap", "cap_sys_admin,cap_sys_chroot,cap_setpcap=p", entrance]);
-  if (failure) printCommand("warning", `${entrance} has no capabilities, so forgeyard run refuses to deploy without --confine or --lock-only: ${failure}`);
+  if (failure) printCommand("warning", `${entrance} has no capabilities, so a job that deploys needs --lock-only, or forgeyard run --confine: ${failure}`);
 }
 
 /** Lets fenced jobs use sudo. That gives no right, because the user of a hosted runner can become root already. */

@@ -1,4 +1,5 @@
 // The post step of the action: releases the scopes, and stops the sidecar that the action has started.
+// `forgeyard release` first ends the fenced network of the steps.
 
 import { withdrawFence } from "./fencevariables.mjs";
 import { readJobStatus } from "./jobstatus.mjs";

@@ -60,7 +60,7 @@ func TestTheActionPreparesAHostedRunner(t *testing.T) {
 	require.NoFileExists(t, s.runActionWithSudo(t, "self-hosted", record).path("loaded"))
 	log := s.runActionWithSudo(t, "github-hosted", "echo a password is required >&2; exit 1").readLog()
 	require.Contains(t, log, "so the fence needs root: a password is required")
-	require.Contains(t, log, "refuses to deploy without --confine or --lock-only: a password is required")
+	require.Contains(t, log, "needs --lock-only, or forgeyard run --confine: a password is required")
 	require.Contains(t, log, "so sudo fails in a fenced run: a password is required")
 }
 

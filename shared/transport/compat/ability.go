@@ -14,6 +14,8 @@ const (
 	// JobSteps: a sidecar ends a hold that has a job_pid with its job, and stops the running step after an early end.
 	// It stays for good, because a pinned Action and a copied GitLab component ask for it.
 	JobSteps Name = "job-steps"
+	// StepFence: a sidecar passes all that the default fence promises to the steps of the GitHub Action, such as UDP.
+	StepFence Name = "step-fence"
 )
 
 // List returns the abilities of this version, in the form in which they are announced.
@@ -26,7 +28,7 @@ func List() []string {
 		"keeps", "handover-timeout", "lease-results", "reclaim", "detach-pid", "devices", "delegation",
 		"checks", "request-options", "job-fence", "remote-work", "all-waiting", "next-session", "exit-codes",
 		"left", "claims", "news", "grace", "recent-writes", "interruptions", "silence-policy",
-		"ends-with-job", "job-steps", "share-devices",
+		"ends-with-job", "job-steps", "share-devices", "step-fence",
 	}
 }
 

@@ -5,7 +5,7 @@
 //
 //	setcap cap_sys_admin,cap_sys_chroot,cap_setpcap=p forgeyard-enter
 //
-// Only `forgeyard run` starts it, through package entrance.
+// Only `forgeyard run` and a step of the GitHub Action start it, through package entrance.
 //
 // # Guarantees
 //

@@ -13,14 +13,16 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/release"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/renew"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/run"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/stepfence"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/stephelper"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
 )
 
-// execIfWrapper does not return if a job has started this program through a link on its PATH, such as ssh or lsof.
+// execIfWrapper does not return if a job has started this program through a link on its PATH, such as ssh, lsof or bash.
 func execIfWrapper(args []string) {
+	stepfence.ExecIfShell(args)
 	sshmux.ExecIfWrapper(args)
 	toolwrap.ExecIfWrapper(args)
 	wrap.ExitIfNetworkBuilder(args)
@@ -34,6 +36,6 @@ func localCommands(a *cli.App) []*cobra.Command {
 		wrap.WithExitReporting(a, run.NewAcquireCommand(a)), wrap.WithExitReporting(a, release.NewCommand(a)), renew.NewCommand(a),
 		giveback.NewCommand(a), offline.NewCommand(a), run.NewViaServeCommand(a),
 		wrap.NewSuperviseCommand(a), wrap.NewSuperviseConfinedCommand(a), wrap.NewSuperviseJoinedCommand(a),
-		wrap.NewWatchCommand(a), renew.NewBackgroundCommand(a), stephelper.NewCommand(),
+		wrap.NewWatchCommand(a), renew.NewBackgroundCommand(a), stephelper.NewCommand(), run.NewStepNetworkCommand(a),
 	}
 }

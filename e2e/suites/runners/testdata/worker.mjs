@@ -4,7 +4,8 @@
 //
 // It runs the action once for each set of inputs, then the scripts, then the post steps. A script that begins with
 // "# always" also runs after a failure. One that begins with "# background" runs beside the following ones, and
-// the post steps wait for it, as in BackgroundStepCoordinator.cs.
+// the post steps wait for it, as in BackgroundStepCoordinator.cs. A line such as "# shell: sh -e" names its shell, which
+// is found on the PATH after the folders of GITHUB_PATH, as in ScriptHandler.cs.
 //
 // SIGINT cancels the job as ProcessInvoker.cs does: SIGINT to the process of each step alone, and SIGTERM after
 // 7.5 s. It kills no step, so that a slow machine fails no test. SIGUSR2 is the timeout of a step. SIGTERM is a
@@ -25,6 +26,7 @@ const [action, uses, ...scripts] = positionals;
 process.title = options.name;
 const env = { ...process.env, GITHUB_ACTIONS: "true", GITHUB_RUN_ID: "77" };
 env.RUNNER_TRACKING_ID = `github_${process.pid}`;
+const addedFolders = [];
 const runningSteps = new Set();
 let stepCount = 0;
 let isShuttingDown = false;
@@ -59,9 +61,12 @@ function killProcessesOfJob() {
   }
 }
 
+function readLines(file) {
+  return readFileSync(file, "utf8").split("\n").filter(Boolean);
+}
+
 function readAssignments(file, prefix) {
-  const lines = readFileSync(file, "utf8").split("\n").filter(Boolean);
-  return Object.fromEntries(lines.map((line) => (prefix + line).split(/=(.*)/, 2)));
+  return Object.fromEntries(readLines(file).map((line) => (prefix + line).split(/=(.*)/, 2)));
 }
 
 // Process 1 reaps no orphans, like the one that the runner gives a container. It ends when its input is closed.
@@ -89,16 +94,18 @@ function startOnMachine([program, ...args], variables) {
 async function runStep(command, more) {
   if (isShuttingDown) return {};
   stepCount++;
-  const files = { GITHUB_ENV: `${process.cwd()}/env-${stepCount}`, GITHUB_STATE: `${process.cwd()}/state-${stepCount}` };
+  const nameFile = (kind) => [`GITHUB_${kind.toUpperCase()}`, `${process.cwd()}/${kind}-${stepCount}`];
+  const files = Object.fromEntries(["env", "state", "path"].map(nameFile));
   for (const file of Object.values(files)) writeFileSync(file, "");
   const start = container ? startInContainer : startOnMachine;
-  const step = start(command, { ...env, ...more, ...files });
+  const step = start(command, { ...env, PATH: [...addedFolders, env.PATH].join(":"), ...more, ...files });
   runningSteps.add(step);
   const [code] = await once(step, "close");
   runningSteps.delete(step);
   failed ||= code !== 0;
   if (failed && status === "success") status = "failure";
   Object.assign(env, readAssignments(files.GITHUB_ENV, ""));
+  for (const folder of readLines(files.GITHUB_PATH)) addedFolders.unshift(folder);
   return readAssignments(files.GITHUB_STATE, "STATE_");
 }
 
@@ -112,7 +119,8 @@ const backgroundSteps = [];
 for (const [index, script] of scripts.entries()) {
   if (failed && !script.startsWith("# always")) continue;
   writeFileSync(`step-${index}.sh`, script);
-  const step = runStep(["bash", "-e", `step-${index}.sh`], {});
+  const shell = /^# shell: (.*)/m.exec(script)?.[1] ?? "bash -e";
+  const step = runStep([...shell.split(" "), `step-${index}.sh`], {});
   if (script.startsWith("# background")) backgroundSteps.push(step);
   else await step;
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/cijob"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/joblog"
+	"github.com/forgeyard/concurrency/sidecar/internal/cli/stepfence"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/wrap"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -71,10 +72,11 @@ type releaseRun struct {
 	repeats     map[string]bool // by key; holds of a repeated `forgeyard acquire`, whose end is not that of the lease
 	unkept      error           // why a scope is not kept although `forgeyard acquire --keep-for` asked for it
 	lost        error           // a lease has ended while this command ran
-	undelivered error           // a provider has not got all that the job has sent
+	undelivered error           // a provider has not got all that the job has sent, or its steps have left unfinished work
 	unfenced    []string        // the released scopes on which the job lacked a fence
 	alsoTried   string          // names the sidecars of other sites, for the end of an error message
 	grace       wrap.GraceWait
+	steps       stepfence.Ending // zero unless the GitHub Action has fenced them
 }
 
 // NewCommand returns `forgeyard release`.
@@ -162,6 +164,8 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 	if err := r.checkAllAreNamed(own); err != nil {
 		return err
 	}
+	closeNetwork := r.endFencedSteps(ctx)
+	defer closeNetwork()
 	others := slices.DeleteFunc(slices.Clone(all), func(h *pb.HoldEvent) bool { return !wrap.IsHeld(h) || slices.Contains(own, h) })
 	lost := r.checkNoLeaseLost(own, all)
 	r.succeeded = r.succeeded && lost == nil
@@ -174,7 +178,9 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 			return err
 		}
 	}
-	joblog.ReportMissingFence(r.app, r.unfenced)
+	if !r.steps.HasFencedStep {
+		joblog.ReportMissingFence(r.app, r.unfenced)
+	}
 	switch {
 	case unreachable != nil && (len(own) == 0 || lost != nil): // the leases may be there
 		return unreachable
@@ -260,6 +266,7 @@ func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.Ho
 	// Only GitLab starts a release beside the cancelled script. Elsewhere, the renewals can last as long as the runner.
 	request.AfterRenewals = len(r.cancelledAt) > 0 && cijob.IsGitLab(r.app.Process)
 	wrap.WithResult(r.result)(request)
+	r.addLeftBehind(request)
 	last, err := r.sendRelease(ctx, c, h, request)
 	if err != nil || !wrap.IsHeld(h) {
 		return err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
 	"slices"
@@ -173,6 +174,14 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 		return r.report.finishRefused(err)
 	}
 	defer func() { at.Close() }()
+	fence, err := f.newStepFence(r)
+	if err != nil {
+		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+	}
+	defer fence.network.closeNetworkAndSSH()
+	if err := fence.check(ctx, at.Client); err != nil {
+		return fence.finishNotFenced(r.report, err)
+	}
 	output := &outputWatch{}
 	if f.out.needsOutput(a) {
 		if isClosed(a.Out) {
@@ -207,11 +216,20 @@ func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
 	}
 	steps.grant, err = acquirer.acceptGrant(hold)
 	r.request = steps.request
-	if err == nil {
-		err = f.leaveToSteps(ctx, r, at, steps)
+	giveBack := func() {
+		fence.stop()
+		r.releaseWithoutCommand(ctx, steps.grant, cancels.Signals)
 	}
 	if err != nil {
-		r.releaseWithoutCommand(ctx, steps.grant, cancels.Signals)
+		giveBack()
+		return acquireFailedError(r, err)
+	}
+	if steps.fenceVariables, err = fence.start(ctx, at.Client, steps.grant); err != nil {
+		giveBack()
+		return fence.finishNotFenced(r.report, err)
+	}
+	if err := f.leaveToSteps(ctx, r, at, steps); err != nil {
+		giveBack()
 		return acquireFailedError(r, err)
 	}
 	return r.report.finishWithStatus(0, "acquired", "")
@@ -223,6 +241,8 @@ type stepHolds struct {
 	before  map[string]string // the leases of earlier steps, by scope
 	earlier extension
 	endsAt  boottime.Instant // of --for with --since; 0: it counts from the grant
+	// fenceVariables let them join the job's network. There are none for steps that have only a lock.
+	fenceVariables map[string]string
 }
 
 // leaveToSteps leaves the scopes to the sidecar, and prints the variables for the following steps. A repeat
@@ -247,6 +267,7 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, at *sideca
 	ctx, cancelWait := context.WithTimeout(ctx, wrap.OutcomeTimeout+graceLeft)
 	defer cancelWait()
 	variables := f.out.variablesToExport(r.invocation, parts, s.before)
+	maps.Copy(variables, s.fenceVariables)
 	lasts, err := s.earlier.extendHolds(ctx, at.Client, parts, limit)
 	switch {
 	case err != nil:

@@ -86,7 +86,7 @@ func (r *commandRunner) runLocalCommand() (commandEnd, error) {
 func (r *commandRunner) startCommand(options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	r.network.choice = r.network.choice.afterGrant(r.parts)
 	rules := make(chan leftover.Rules, 1)
-	go func() { rules <- leftover.ReadRules(r.findJobKind()) }()
+	go func() { rules <- leftover.ReadRules(findJobKind(r.parts)) }()
 	if err := r.registerCommand(); err != nil {
 		return nil, err
 	}
@@ -102,10 +102,10 @@ func (r *commandRunner) startCommand(options ...func(*supervise.Spec)) (*supervi
 	return group, nil
 }
 
-// findJobKind says what the leftovers of the command can break.
-func (r *commandRunner) findJobKind() leftover.JobKind {
+// findJobKind says what the leftovers of a command under these scopes can break.
+func findJobKind(parts []client.Part) leftover.JobKind {
 	kind := leftover.Test
-	for _, p := range r.parts {
+	for _, p := range parts {
 		switch {
 		case p.IsShared() || p.Scope().Kind() == scope.Device:
 		case p.Scope().Kind().Deploys():
@@ -253,7 +253,7 @@ func (r *commandRunner) drainNetwork() (result drainResult) {
 		case failure := <-drained:
 			if failure != nil {
 				result.undelivered = failure.Error()
-				cutDelivery(r.at.Client, r.hold)
+				cutDelivery(r.at.Client, r.hold.Key())
 			}
 			return result
 		}
@@ -261,10 +261,10 @@ func (r *commandRunner) drainNetwork() (result drainResult) {
 }
 
 // cutDelivery keeps the release from waiting for the same provider again.
-func cutDelivery(c *client.Client, h *client.Hold) {
+func cutDelivery(c *client.Client, key string) {
 	ctx, cancel := context.WithTimeout(context.Background(), wrap.CutDelay)
 	defer cancel()
-	_ = c.CutDelivery(ctx, h.Key()) // the run fails either way
+	_ = c.CutDelivery(ctx, key) // the run fails either way
 }
 
 // recordUnknownOutcome records for each scope that the outcome of a killed command is unknown. If it returns

@@ -30,7 +30,8 @@
 //
 // `forgeyard acquire` asks and waits in the same way, and leaves the hold to the sidecar. Later runs share
 // its lease, and start nothing once that has ended (TestStepsShareOneLeaseOverARestartOfTheSidecar,
-// TestStepsFailOnceTheirLeaseHasEnded).
+// TestStepsFailOnceTheirLeaseHasEnded). For the GitHub Action it also fences the later steps: stepfence.go decides
+// that, and stepnetwork.go is the process that it leaves. Package stepfence has the side of the steps.
 //
 // With --via, the command runs on another machine. via.go is the part on that machine, and compiles for every system.
 // viaserve.go is an ordinary run beside the sidecar, whose command is that job. Package via connects the two.

@@ -44,6 +44,8 @@ type command struct {
 	env         []string
 	inheritedFD uintptr // the connection to the sidecar; see sharedDialer
 	options     []func(*supervise.Spec)
+	// setHolds takes the place of hold and parts under the holds of another process. It may be nil.
+	setHolds func(*confine.Config)
 }
 
 func (n *jobNetwork) startInBestNetwork(c command) (*supervise.Group, error) {
@@ -111,6 +113,9 @@ func (n *jobNetwork) buildNetworkConfig(mode control.Mode, c command) confine.Co
 	cfg.Addresses = control.ParseAddresses(own)
 	for _, place := range append([]cli.SiteAddress{{At: n.app.Socket}}, n.app.SidecarRoute().Others()...) {
 		cfg.Sidecars = append(cfg.Sidecars, func(ctx context.Context) ([]netip.AddrPort, error) { return listHoldAddresses(ctx, place.At) })
+	}
+	if c.setHolds != nil {
+		c.setHolds(&cfg)
 	}
 	return cfg
 }

@@ -159,7 +159,7 @@ func (r *commandRunner) endSilentJob(w *wrap.Watcher) commandEnd {
 
 // buildGrant leaves out unix sockets, and the variables with which a run could work under the hold.
 func (r *commandRunner) buildGrant() via.Grant {
-	g := via.Grant{Variables: map[string]string{}, Addresses: map[string]string{}, JobKind: r.findJobKind()}
+	g := via.Grant{Variables: map[string]string{}, Addresses: map[string]string{}, JobKind: findJobKind(r.parts)}
 	for name, value := range r.commandVariables() {
 		isAddress := wrap.IsAddressVariable(name)
 		switch {

@@ -97,6 +97,9 @@ func CheckNamespace(env []string) error {
 	return confine.Check(SelfExe, listEnterArguments(), env)
 }
 
+// Entrance returns the program through which a command joins the Keeper. It is empty for root.
+func (p *PreparedNetwork) Entrance() entrance.Program { return p.entrance }
+
 // Close is for the time after that of the confine.Network.
 func (p *PreparedNetwork) Close() {
 	if p.Keeper != nil {

@@ -17,6 +17,9 @@ import (
 // Name is that of the program's file.
 const Name = "forgeyard-enter"
 
+// NoDeathSignal is the flag for a program that is no supervisor.
+const NoDeathSignal = "-death-signal=false"
+
 // Program is the path of that file.
 type Program string
 
@@ -27,9 +30,9 @@ func (p Program) HasCapabilities() bool {
 }
 
 // Works reports whether the program gets its capabilities when this process starts it. It does not under
-// no_new_privs, under a debugger, in a default container, or on a file system with nosuid.
-func (p Program) Works() bool {
-	pid, err := syscall.ForkExec(string(p), []string{Name, "-check"}, &syscall.ProcAttr{})
+// no_new_privs, under a debugger, in a default container, or on a file system with nosuid. It must also know the flags.
+func (p Program) Works(flags ...string) bool {
+	pid, err := syscall.ForkExec(string(p), append([]string{Name, "-check"}, flags...), &syscall.ProcAttr{})
 	if err != nil {
 		return false
 	}
@@ -78,14 +81,24 @@ func (n Namespaces) PrepareStart(path string, args, env []string) ([]string, err
 
 // PrepareJoin is PrepareStart for the supervisor of root, which joins the namespaces without the program.
 func (n Namespaces) PrepareJoin(args []string, keepsNetworkAdmin bool) []string {
-	joining := runsupervisor.Joining{
-		Network:           keepOpen(n.Network),
-		Mounts:            keepOpen(n.Mounts),
-		Root:              keepOpen(n.Root),
-		Folder:            keepOpen(n.Folder),
-		KeepsNetworkAdmin: keepsNetworkAdmin,
-	}
+	joining := n.toJoining()
+	joining.KeepsNetworkAdmin = keepsNetworkAdmin
 	return joining.Arguments(args)
+}
+
+// JoinThread is for a process of root that then calls execve on the same thread. It closes the files.
+func (n Namespaces) JoinThread() error {
+	defer n.Close()
+	return n.toJoining().JoinThread()
+}
+
+func (n Namespaces) toJoining() runsupervisor.Joining {
+	return runsupervisor.Joining{
+		Network: keepOpen(n.Network),
+		Mounts:  keepOpen(n.Mounts),
+		Root:    keepOpen(n.Root),
+		Folder:  keepOpen(n.Folder),
+	}
 }
 
 // keepOpen returns the descriptor of a file, which then outlasts execve.

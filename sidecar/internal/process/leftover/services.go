@@ -20,6 +20,8 @@ type Rules struct {
 	Kind JobKind
 	// KeepsDaemons says that the caller does not end a process in another session.
 	KeepsDaemons bool
+	// Sessions count as that of the caller. They are for commands that the caller has not started.
+	Sessions []int
 
 	// served has the TCP ports and the paths that had a listener before the command.
 	served map[string]bool

@@ -49,10 +49,11 @@ func RunJoined(args, env []string) (code int, err error) {
 	for _, fd := range []int{j.Network, j.Mounts, j.Root, j.Folder} {
 		unix.CloseOnExec(fd)
 	}
-	return runInner(args[1:], supervise.Spec{Env: env, PrepareThread: j.joinThread})
+	return runInner(args[1:], supervise.Spec{Env: env, PrepareThread: j.JoinThread})
 }
 
-func (j Joining) joinThread() error {
+// JoinThread moves the calling thread into the namespaces.
+func (j Joining) JoinThread() error {
 	runtime.LockOSThread() // for good: no other goroutine may run in these namespaces
 	if err := unix.Setns(j.Network, unix.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("join the network namespace: %w", err)
