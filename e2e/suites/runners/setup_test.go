@@ -133,6 +133,8 @@ type job struct {
 	deployDir string
 	// workerFlags are for the stand-in for GitHub's runner.
 	workerFlags []string
+	// launcher is a command line that starts the runner, such as one that changes its user.
+	launcher []string
 }
 
 // newJob gives the job none of the credentials and proxies of this machine.
@@ -203,7 +205,8 @@ func (j *job) start(program string, args ...string) *job {
 	log, err := os.Create(j.path("log"))
 	require.NoError(j.t, err)
 	defer log.Close()
-	j.cmd = exec.Command(program, args...)
+	line := slices.Concat(j.launcher, []string{program}, args)
+	j.cmd = exec.Command(line[0], line[1:]...)
 	j.cmd.Dir = j.path("repo")
 	j.cmd.Env = j.env
 	j.cmd.Stdout = log

@@ -31,6 +31,5 @@
 //
 // To test it:
 //
-//	go test ./sidecar/internal/cli/stepfence
 //	go test ./e2e/suites/runners -run Action
 package stepfence
