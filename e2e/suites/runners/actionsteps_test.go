@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -395,6 +396,29 @@ func TestActionStep_RunsForgeyardRun(t *testing.T) {
 			require.Equal(t, success, m.awaitEnding(t, j.scope))
 		})
 	}
+}
+
+// The hold of the Action ends here, and its lease goes on.
+func TestActionStep_KeepsItsNetworkWhileItsRunHasTheLease(t *testing.T) {
+	t.Parallel()
+	m := newStepTeam(t, thisRelease)
+	j := m.newStepJob(t, asRoot)
+	j.writeFile("repo/deploy.sh", "#!/bin/bash\n"+withFunctions(`exec >>deploy.log
+		send first; echo "it has begun"; await
+		until [ "$(forgeyard sidecar status -o json | grep -o "\"$S\"" | wc -l)" = 1 ]; do sleep 0.1; done
+		send last`))
+	j.startUnderWorker([]inputs{{"scope": j.scope}}, `exec forgeyard run --scope $S -- ./deploy.sh 2>run.log`)
+	readOutput := func() string { return poll.ReadText(j.path("repo/deploy.log")) }
+	require.True(t, poll.Until(waitTimeout, pollInterval, func() bool { return readOutput() != "" }))
+
+	j.signal(syscall.SIGKILL)
+	j.awaitExit()
+	j.finishWork(0)
+
+	j.awaitNoProcesses()
+	require.Equal(t, "it has begun\n", readOutput())
+	require.Equal(t, []string{"first", "last"}, j.takeWrites())
+	require.Equal(t, []string{"first", "last"}, j.takeDatagrams())
 }
 
 func TestActionStep_ReachesTheProvidersOfEachUse(t *testing.T) {

@@ -52,8 +52,9 @@ type datagramQueue struct {
 	network *Network
 	added   chan struct{}
 
-	undecided []datagram     // only the reader of loopback uses it
-	stream    *jobnet.Stream // only sendQueued uses it
+	undecided  []datagram     // only the reader of loopback uses it
+	stream     *jobnet.Stream // only sendQueued uses it
+	streamKeys []string       // with which it was opened
 
 	mu      sync.Mutex
 	queued  []datagram
@@ -181,6 +182,7 @@ func (q *datagramQueue) offerBatch(ctx context.Context, first datagram, payloads
 	}
 	defer socket.Close() // unless it was sent
 	if q.stream == nil {
+		q.streamKeys = n.cfg.listKeys()
 		q.stream, err = n.sidecar.openStream(ctx, jobnet.ConnectRequest{SendDatagrams: &jobnet.SendDatagramsRequest{}})
 	}
 	if errors.Is(err, jobnet.ErrOlderSidecar) { // Peer 0.9: it sends no datagrams.
@@ -195,6 +197,10 @@ func (q *datagramQueue) offerBatch(ctx context.Context, first datagram, payloads
 	batch.Names, batch.IsPlaceholder = n.names.listNames(first.to.Addr())
 	if stream.SendWithSocket(batch, socket) != nil || stream.Receive(&response) != nil {
 		q.closeStream()
+	}
+	if response.Failure != "" && !slices.Equal(q.streamKeys, n.cfg.listKeys()) { // another hold has the lease now
+		q.closeStream()
+		return jobnet.DatagramsResponse{}
 	}
 	return response
 }

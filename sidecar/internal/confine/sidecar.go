@@ -38,9 +38,7 @@ func newSidecarClient(cfg Config) sidecarClient {
 func (s sidecarClient) openStream(ctx context.Context, r jobnet.ConnectRequest) (*jobnet.Stream, error) {
 	r.Namespace = s.namespace
 	r.PassesUnlisted = s.cfg.Mode == control.Fenced
-	for _, h := range s.cfg.Holds {
-		r.HoldKeys = append(r.HoldKeys, h.Key)
-	}
+	r.HoldKeys = s.cfg.listKeys()
 	return jobnet.OpenStream(ctx, s.cfg.Socket, r)
 }
 

@@ -121,12 +121,16 @@ func (s *stepFence) start(ctx context.Context, c *client.Client, g grant) (map[s
 
 func (s *stepFence) newTask(folder stepfence.Folder, g grant) stepNetworkTask {
 	cfg := s.network.buildNetworkConfig(control.Fenced, command{hold: g.hold, parts: g.parts})
+	var leases []string
+	for _, p := range g.parts {
+		leases = append(leases, p.Lease())
+	}
 	now := g.hold.Current()
 	return stepNetworkTask{
 		Folder:    folder,
 		Socket:    s.app.Socket,
 		Choice:    s.network.choice,
-		Lease:     g.hold.Lease(),
+		Leases:    leases,
 		Holds:     cfg.Holds,
 		Addresses: cfg.Addresses,
 		Providers: cfg.Providers,

@@ -55,7 +55,7 @@ type stepNetworkTask struct {
 	Folder    stepfence.Folder
 	Socket    string
 	Choice    fenceChoice
-	Lease     string // of the first hold
+	Leases    []string // of Holds
 	Holds     []confine.Hold
 	Addresses []netip.AddrPort
 	Providers map[string]string
@@ -153,13 +153,19 @@ func (s *stepNetwork) run(ctx context.Context) error {
 	return nil
 }
 
-// endWithRunner removes the folder. After any other early end it stays, so that no later step runs without a fence.
+// endWithRunner waits for a run in a step, which keeps the lease. Then it removes the folder. After any other early end
+// that stays, so that no later step runs without a fence.
 func (s *stepNetwork) endWithRunner(ctx context.Context, stop func()) {
 	if s.RunnerPID == 0 {
 		return
 	}
 	runner, _ := observe.Identify(int(s.RunnerPID)) // one that /proc hides runs while its pid is in use
-	if runner.AwaitExit(ctx) == nil {
+	err := runner.AwaitExit(ctx)
+	isOfRun := func(h *pb.HoldEvent) bool { return h.GetDetachedFor() == nil }
+	for err == nil && slices.ContainsFunc(s.listHeld(), isOfRun) {
+		err = clock.Wait(ctx, s.network.clock, time.Second)
+	}
+	if err == nil {
 		s.Folder.Remove()
 		stop()
 	}
@@ -242,20 +248,38 @@ func (s *stepNetwork) setHolds(cfg *confine.Config) {
 	cfg.Holds = s.Holds
 	cfg.Addresses = s.Addresses
 	cfg.Providers = s.Providers
-	cfg.IsUncertain = s.isUncertain
+	cfg.FindKeys = s.findKeys
+	cfg.IsUncertain = func() bool { return slices.ContainsFunc(s.listHeld(), wrap.IsUnconfirmed) }
 }
 
-// isUncertain asks each time, because a client that watches a hold can take its grace away.
-func (s *stepNetwork) isUncertain() bool {
-	holds, _ := wrap.ListHoldsOnce(context.Background(), s.sidecar, &pb.StatusRequest{Leases: []string{s.Lease}}) // without a sidecar, the timeouts run
-	return slices.ContainsFunc(holds, wrap.IsUnconfirmed)
+// listHeld returns the holds that have one of the leases now. It asks each time, because a client that watches a hold
+// can take its grace away.
+func (s *stepNetwork) listHeld() []*pb.HoldEvent {
+	holds, _ := wrap.ListHoldsOnce(context.Background(), s.sidecar, &pb.StatusRequest{Leases: s.Leases}) // without a sidecar, nothing passes
+	return slices.DeleteFunc(holds, func(h *pb.HoldEvent) bool { return !wrap.IsHeld(h) })
+}
+
+// findKeys replaces the key of a hold that has ended before its lease. A run in a step, or a later use of the Action,
+// can keep that after the end of --for or of the runner.
+func (s *stepNetwork) findKeys() (keys []string) {
+	held := s.listHeld()
+	for i, own := range s.Holds {
+		key := own.Key
+		isHeld := slices.ContainsFunc(held, func(h *pb.HoldEvent) bool { return h.GetHoldKey() == own.Key })
+		other := slices.IndexFunc(held, func(h *pb.HoldEvent) bool { return h.GetLease() == s.Leases[i] })
+		if !isHeld && other >= 0 {
+			key = held[other].GetHoldKey()
+		}
+		keys = append(keys, key)
+	}
+	return keys
 }
 
 // drain finds the failures that a run finds after its command.
 func (s *stepNetwork) drain(ctx context.Context) string {
 	n := s.network
 	if failure := n.own.Drain(ctx); failure != nil {
-		cutDelivery(s.sidecar, s.Holds[0].Key)
+		cutDelivery(s.sidecar, s.findKeys()[0])
 		return failure.Error()
 	}
 	if toolwrap.WasSudoRefused(n.sshFolder) {
