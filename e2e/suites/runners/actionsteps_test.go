@@ -36,6 +36,8 @@ type stepUser struct {
 var (
 	asRoot    = stepUser{isRoot: true}
 	asJobUser = stepUser{flags: []string{"--clear-groups"}}
+	// cannotFence would lose a group without forgeyard-enter.
+	cannotFence = stepUser{flags: []string{"--groups", "1", "--no-new-privs"}}
 
 	// The last two get a user namespace.
 	stepUsers = map[string]stepUser{
@@ -269,14 +271,77 @@ func TestAction_OnlyLocksBesideThePreviousEntrance(t *testing.T) {
 func TestAction_AcquiresNothingIfItCannotFence(t *testing.T) {
 	t.Parallel()
 	m := newStepTeam(t, thisRelease)
-	// Without forgeyard-enter, the job would lose this group.
-	j := m.newStepJob(t, stepUser{flags: []string{"--groups", "1", "--no-new-privs"}})
+	j := m.newStepJob(t, cannotFence)
 
 	require.False(t, j.startUnderAct(useAction(inputs{"scope": j.scope}), "where step").awaitExit())
 
 	j.requireLog("the steps of this job cannot be fenced", "put --lock-only into the input flags", "exit status 117")
 	require.NotContains(t, j.readLog(), "step is outside")
 	require.NotContains(t, m.MustRun("leases", "--ended", "-o", "json"), j.scope)
+}
+
+func TestAction_FencesADeviceUnlessItIsTiedToItsNode(t *testing.T) {
+	t.Parallel()
+	const tied, untied = "acme/device:usb", "acme/device:networked"
+	serving := cluster.Serving{More: keys{
+		"devices": []keys{{"scope": tied, "nodes": []string{"runner"}}, {"scope": untied}},
+		"policy":  keys{"rules": []keys{{"match": "acme/device:*", "on_unclean_end": "free"}}},
+	}}
+	m := newTeamWithPolicy(t, thisRelease, serving).withRunner(t, cluster.SidecarConfig{Node: "runner", Session: longSession})
+	for name, c := range map[string]struct {
+		scopes string
+		user   stepUser
+		want   string
+	}{
+		"tied":                   {tied, asJobUser, "step is outside"},
+		"untied":                 {untied, asJobUser, "step is inside"},
+		"both":                   {tied + " " + untied, asJobUser, "step is inside"},
+		"tied-without-a-fence":   {tied, cannotFence, "step is outside"},
+		"untied-without-a-fence": {untied, cannotFence, "cannot be fenced"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := m.newStepJob(t, c.user)
+
+			hasSucceeded := j.startUnderWorker([]inputs{{"scope": c.scopes}}, "where step").awaitExit()
+
+			j.requireLog(c.want)
+			require.Equal(t, c.want != "cannot be fenced", hasSucceeded)
+			m.requireFree(t, untied)
+		})
+	}
+}
+
+// The Action itself gives forgeyard-enter its capabilities, and lists the user.
+func TestAction_KeepsSudoOnAHostedRunner(t *testing.T) {
+	t.Parallel()
+	findProgram(t, "sudo")
+	m := newStepTeam(t, thisRelease)
+	exectest.CoverEtc(t)
+	require.NoError(t, os.WriteFile("/etc/sudoers", []byte("Defaults !syslog, !pam_acct_mgmt, !fqdn\n"+jobUser+" ALL=(root) NOPASSWD: ALL\n"), 0o440))
+	j := m.newStepJob(t, asJobUser)
+	runShell(t, `install -D -t "$2" "$1"/forgeyard*`, sharePrograms(t, thisRelease), filepath.Join(m.Bin, "built"))
+	j.env[0] = strings.Replace(j.env[0], "PATH=", "PATH="+filepath.Join(m.Bin, "built")+":", 1)
+	j.env = append(j.env, "RUNNER_ENVIRONMENT=github-hosted")
+
+	j.startUnderWorker([]inputs{{"scope": j.scope}}, `sudo -nE bash -c '. "$0"; where "user $(id -u)"' "$HOME/functions"`)
+
+	require.True(t, j.awaitExit())
+	j.requireLog("user 0 is inside")
+}
+
+func TestActionStep_OutlastsARestartOfTheSidecar(t *testing.T) {
+	t.Parallel()
+	m := newStepTeam(t, thisRelease)
+	j := m.newStepJob(t, asJobUser)
+	j.startUnderWorker([]inputs{{"scope": j.scope}}, `send first; echo "first is" sent; await; send second`, "send third").awaitLog("first is sent")
+
+	require.NoError(t, m.runner.Terminate(t.Context()))
+	j.finishWork(0)
+	require.NoError(t, m.runner.Restart(t.Context()))
+
+	require.True(t, j.awaitExit())
+	require.Equal(t, []string{"first", "second", "third"}, j.takeWrites())
+	require.Equal(t, []string{"first", "second", "third"}, j.takeDatagrams())
 }
 
 // printProcess prints what a step must keep. The socket of the provider gives the job mounts of its own.

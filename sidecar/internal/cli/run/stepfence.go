@@ -96,6 +96,7 @@ func (s *stepFence) start(ctx context.Context, c *client.Client, g grant) (map[s
 	if s.earlier != "" {
 		return nil, s.earlier.AddScopes(findJobKind(g.parts), s.app.Err)
 	}
+	s.network.choice = s.network.choice.afterGrant(g.parts)
 	if err := s.check(ctx, c); err != nil {
 		return nil, err
 	}
