@@ -74,7 +74,11 @@ func (j *job) startPrintedPipeline(pipeline string) *job {
 func TestCIPage_RecipesFenceAnUneditedScript(t *testing.T) {
 	t.Parallel()
 	oneStep := readRecipe(t, ciPage, "# GitHub Actions")
-	lockOnly := strings.NewReplacer("forgeyard run ", "forgeyard run --lock-only ", "name: deploy\n", "name: deploy\n      flags: --lock-only\n")
+	lockOnly := strings.NewReplacer(
+		"forgeyard run ", "forgeyard run --lock-only ",
+		"name: deploy\n", "name: deploy\n      flags: --lock-only\n",
+		"id: lease\n        with:\n", "id: lease\n        with:\n          flags: --lock-only\n",
+	)
 	beforeStep, _, _ := strings.Cut(oneStep, "      - run:")
 	for name, c := range map[string]struct {
 		recipe string

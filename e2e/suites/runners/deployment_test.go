@@ -121,7 +121,8 @@ func (d *deployment) startPipeline(on executor, pipeline string) {
 	d.startOnGitLab(on, scriptKey.ReplaceAllString(pipeline, "${0}${1}  - ./build.sh\n"))
 }
 
-// startWorkflow runs build.sh in place of the checkout.
+// startWorkflow runs build.sh in place of the checkout. It puts the other scripts under `forgeyard run`, so that a job
+// of the Action has steps of both kinds.
 func (d *deployment) startWorkflow(workflow string) {
 	d.t.Helper()
 	var parsed struct {
@@ -133,6 +134,7 @@ func (d *deployment) startWorkflow(workflow string) {
 		}
 	}
 	workflow = strings.ReplaceAll(workflow, "${{ github.run_id }}", "77")
+	workflow = strings.ReplaceAll(workflow, "run: exec ./", "run: exec forgeyard run --scope "+d.scope+" --wait 1m -- ./")
 	require.NoError(d.t, yaml.Unmarshal([]byte(workflow), &parsed))
 	var uses []inputs
 	var scripts []string

@@ -3,6 +3,8 @@
 // GitLab do. It also runs the steps that `forgeyard convert` prints under the first two, and jobs and the
 // guides' recipes in containers, which are namespaces of `unshare`.
 //
+// The tests of the Action's fenced steps run as root and as an ordinary user, each with and without a user namespace.
+//
 // The hidden job of 0.9 is in testdata, because the copies that users have must work with today's programs.
 //
 // Two tables take the jobs of docs/ci.md, and let another job wait behind each. One ends the job in each way that a

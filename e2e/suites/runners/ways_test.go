@@ -47,17 +47,19 @@ func listStandIns() []standIn {
 type way string
 
 const (
-	localRun  way = "run"
-	viaRun    way = "via"
-	action    way = "action"
-	component way = "component"
+	localRun way = "run"
+	viaRun   way = "via"
+	action   way = "action"
+	// fencedAction has a scope that deploys, so its step joins the job's network.
+	fencedAction way = "fenced-action"
+	component    way = "component"
 	// oldComponent is a copy of the hidden job of 0.9.
 	oldComponent way = "hidden-job"
 )
 
 func (s standIn) listWays() []way {
 	if s.gitLab == nil {
-		return []way{localRun, viaRun, action}
+		return []way{localRun, viaRun, action, fencedAction}
 	}
 	return []way{localRun, viaRun, component, oldComponent}
 }

@@ -88,7 +88,8 @@ func newWaysTeam(t *testing.T) *waysTeam {
 		m.install(t, thisRelease)
 	}
 	rule := map[string]any{"match": "acme/workflow-group:*", "supersede_timeout": "8s"}
-	m.StartAuthority(cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{rule}}})
+	likeGroup := map[string]any{"match": "acme/environment:*", "supersede_timeout": "8s", "on_unclean_end": "free", "supersedable": true}
+	m.StartAuthority(cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{rule, likeGroup}}})
 	exectest.Open(t, filepath.Dir(m.Authority.CA), 0o755)
 	require.NoError(t, os.Chmod(m.Authority.CA, 0o644))
 	m.other = m.startNode(t, cluster.SidecarConfig{Node: "other"})
@@ -144,6 +145,9 @@ func (m *waysTeam) newCell(t *testing.T, on standIn, w way) *cell {
 	j := own.newJob(t)
 	j.deployDir = m.deployDir
 	scope := "acme/workflow-group:" + filepath.Base(j.dir)
+	if w == fencedAction {
+		scope = "acme/environment:" + filepath.Base(j.dir)
+	}
 	return &cell{t: t, team: own, on: on, way: w, job: j, scope: scope, podGrace: longPodGrace}
 }
 
@@ -169,7 +173,7 @@ func (c *cell) startJob() {
 	grace := "-pod-grace=" + c.podGrace.String()
 	script := keys{"script": "bash ci.sh"}
 	switch {
-	case c.way == action: // without exec, no signal of GitHub's runner reaches the command
+	case c.way == action || c.way == fencedAction: // without exec, no signal of GitHub's runner reaches the command
 		j.startWorker([]inputs{with}, "exec "+line)
 	case c.way == component:
 		j.startComponent(c.on.gitLab.with(grace), with, script)

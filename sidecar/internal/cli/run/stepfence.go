@@ -144,7 +144,9 @@ func (s *stepFence) newTask(folder stepfence.Folder, g grant) stepNetworkTask {
 
 // finishNotFenced ends an acquire that holds nothing, because of an error of check or start.
 func (s *stepFence) finishNotFenced(report *reporter, err error) error {
-	reportConfinement(s.app.Socket, s.network.choice, err)
+	if s.earlier == "" { // otherwise the machine has built a network
+		reportConfinement(s.app.Socket, s.network.choice, err)
+	}
 	return report.finishWithStatus(cli.ExitRefused, "cannot-confine", fmt.Sprintf(
 		"%s was not acquired, because the steps of this job cannot be fenced: %v. "+
 			"To run them with a lock alone, which stops no stale write, put --lock-only into the input flags", report.request, err))

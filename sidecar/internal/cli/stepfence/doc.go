@@ -27,6 +27,8 @@
 //
 // That the post step finds a process which this user may not inspect, as below sudo. It only loses its network.
 //
+// That it knows what the runner would end, if the whole job has a RUNNER_TRACKING_ID of its own that is not empty.
+//
 // That a step ignores SIGPIPE if its runner does. Go hides that from this program.
 //
 // To test it:
