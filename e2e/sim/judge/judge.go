@@ -96,6 +96,11 @@ type Grant struct {
 
 	grantedOrdinal uint64 // a lease that its node has restored has none
 
+	recordedSuccess uint64 // the highest successful ordinal in the record of its scope, at the grant
+	startedOrdinal  uint64 // 0: it outdates no other build before its success
+	isTakenBack     bool   // an operator has lowered the ordinal since the grant
+	mayStayAtSite   bool   // its site may have been a former owner
+
 	delegation *Grant // of a use
 	lastUse    *Grant // of a delegation
 	announced  bool   // the response to a freeze has named this delegation
@@ -258,6 +263,7 @@ func (j *Judge) noteGrant(l lease.Lease, by *memory.Commit) {
 	}
 	j.classifyName(g)
 	j.checkEpoch(g)
+	j.judgeStartedOrdinal(g, by)
 	j.checkOtherSite(g)
 	j.checkAllScopesGranted(g, by.Granted)
 	j.grants[grantKey{l.ID, l.Epoch}], of.all = g, append(of.all, g)

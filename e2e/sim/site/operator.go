@@ -340,7 +340,7 @@ func (p *Operator) resolveKeys() {
 
 func (p *Operator) lowerOrdinal(v story.LowerOrdinal) {
 	view, err := p.site.database.reader.Scope(context.Background(), Scope(v.Scope))
-	from := view.Record.Ordinal
+	from := view.Record.HighestOrdinal()
 	if err != nil || from == 0 {
 		return
 	}

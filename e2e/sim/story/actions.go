@@ -18,7 +18,7 @@ type (
 		For   time.Duration
 		At    string // only at this authority
 	}
-	// LowerOrdinal halves the highest ordinal that has succeeded on a scope.
+	// LowerOrdinal halves the highest ordinal that has started or succeeded on a scope.
 	LowerOrdinal struct{ Scope string }
 	// GiveBack ends the keep of a pipeline, as `forgeyard give-back` does.
 	GiveBack struct {
