@@ -132,8 +132,8 @@ type Summaries interface {
 	// FindScopes returns the first scopes by name that were ever granted, are selected, and contain
 	// the text as Fold compares it. total counts all of those. It reads every scope.
 	FindScopes(ctx context.Context, of Selection, text string, limit int) (found []lease.Record, total int, err error)
-	// Ordinals returns the first selected scopes by id that follow after and have an ordinal. It reads
-	// every scope.
+	// Ordinals returns the first selected scopes by id that follow after and have an ordinal that has started
+	// or succeeded. It reads every scope.
 	Ordinals(ctx context.Context, of Selection, after scope.ID, limit int) ([]lease.Record, error)
 }
 

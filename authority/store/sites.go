@@ -124,8 +124,7 @@ type ChangedRecord struct {
 	// LoweredAt is the Head at the time when the ordinal was last lowered, and at least 1. It is 0 if
 	// that has never happened.
 	LoweredAt int64
-	// OrdinalState is that of the scope's record. A change of it gives a new position too. A store may
-	// leave it zero.
+	// OrdinalState is that of the scope's record. A change of it gives a new position too.
 	OrdinalState lease.OrdinalState
 
 	Key idempotency.Record

@@ -60,7 +60,7 @@ func TestWire_CarriesEveryField(t *testing.T) {
 	now := time.Unix(1, 0)
 	checkWire(t, "lease", func(l lease.Lease) *pb.Lease { return wire.ToLease(l, now) }, wire.FromLease, prepareLeaseForWire, leaseNotSent)
 	checkWire(t, "scope", wire.ToClosed, wire.FromClosed, nil,
-		fieldtest.WithReason("the message only says why a scope is closed", "ForgottenAt", "Ordinal", "OrdinalEpoch", "Lowering", "Listing", "Queued", "DueAt", "UncheckedEnd"))
+		fieldtest.WithReason("the message only says why a scope is closed", "ForgottenAt", "Ordinal", "OrdinalEpoch", "Lowering", "Started", "Listing", "Queued", "DueAt", "UncheckedEnd"))
 	prepareEffect := func(e *lease.Evidence) { e.Effect.State = effect.Unknown } // no other one has a cause
 	checkWire(t, "effect", wire.ToReported, wire.FromReported, prepareEffect, fieldtest.JournalOnly())
 	checkWire(t, "use", wire.ToUse, wire.FromUse, nil, nil)

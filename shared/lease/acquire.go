@@ -127,10 +127,7 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 		}
 		return refuse(VersionConflict, format, *r.Expected, c.Scope.Epoch)
 	case r.isOutdated(c.Scope) && !r.Rollback:
-		return refuse(Outdated,
-			"ordinal %d: a run with ordinal %d has already succeeded on this scope; use a higher one or none, "+
-				"or `--operation rollback` to go back on purpose. If that ordinal was a mistake, use `forgeyard lower-ordinal`",
-			r.Ordinal, c.Scope.Ordinal)
+		return refuse(Outdated, "%s", r.describeOutdated(c.Scope))
 	}
 	return nil
 }
@@ -336,7 +333,7 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 	l.noteRunner(p, r)
 	l.takeUncheckedEnd(&rec)
 	l, consumed, limitedBy := f.applyReservationsToLease(p, c, r, l)
-	ch := consumed.merge(Change{Scope: &rec, Leases: []Lease{l}, Sessions: []Session{s}})
+	ch := consumed.merge(Change{Scope: new(rec.withGrant(l)), Leases: []Lease{l}, Sessions: []Session{s}})
 	ch.Audit = append(ch.Audit, f.auditRollback(r, rec, l)...)
 	a := Answer{Code: Acquired, Lease: &l, Epoch: e, Version: s.Version(f.Generation), Reservation: limitedBy}
 	if limitedBy != nil {

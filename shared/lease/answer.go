@@ -63,7 +63,7 @@ const (
 	Switchover       Reason = "switchover"       // with Busy: no grants during a planned switchover of the database
 	NeverFits        Reason = "never-fits"       // more units than the scope has
 	VersionConflict  Reason = "version-conflict" // the scope was held again after the caller had read its epoch
-	Outdated         Reason = "outdated"         // a request with a higher ordinal has succeeded
+	Outdated         Reason = "outdated"         // a request with a higher ordinal has started
 	WrongOrdinal     Reason = "wrong-ordinal"    // not the one that the caller saw
 	QueueFull        Reason = "queue-full"
 	GroupBusy        Reason = "group-busy"       // mode reject-new, and another request runs or waits

@@ -13,7 +13,7 @@ const ExitTimedOut = 124
 const markKeptBy Mark = "kept-by"
 
 // MadeBy returns the keep l with what it inherits from the released lease job. The ordinal of a failed job is not
-// among that: it must outdate no other build.
+// among that: the keep would show a build that is not deployed.
 func (l Lease) MadeBy(job Lease) Lease {
 	l.Marks = l.Marks.with(markKeptBy, job.Holder.String())
 	if job.JobResult().Status == JobFailed {

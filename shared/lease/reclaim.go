@@ -84,20 +84,21 @@ func ReclaimLostGrant(f Facts, p Policy, c Case, nonce string, held Lease, reser
 	if err == nil {
 		made.Reservations = append(made.Reservations, used)
 	}
-	made = made.merge(exemptFromLowering(c.Apply(made).Scope, held))
+	rebuilt := f.rebuildLease(p, held)
+	made = made.merge(restoreOrdinalOfGrant(c.Apply(made).Scope, rebuilt))
 	session := c.Apply(made).Sessions[held.Session]
-	live, a := f.makeLiveAgain(f.rebuildLease(p, held), session)
+	live, a := f.makeLiveAgain(rebuilt, session)
 	return ch.merge(made).merge(live), a
 }
 
-// exemptFromLowering lets the success of held count, although the store lacked that lease when the
-// ordinal was lowered.
-func exemptFromLowering(rec Record, held Lease) Change {
-	lowering := rec.Lowering.withHolder(held)
-	if lowering == rec.Lowering {
+// restoreOrdinalOfGrant records that the ordinal of a lost grant has started. If the ordinal of the scope was
+// lowered while the store lacked that lease, only its success counts, like that of any holder.
+func restoreOrdinalOfGrant(before Record, held Lease) Change {
+	rec := before.withGrant(held)
+	rec.Lowering = rec.Lowering.withHolder(held)
+	if rec == before {
 		return Change{}
 	}
-	rec.Lowering = lowering
 	return Change{Scope: &rec}
 }
 

@@ -225,8 +225,8 @@ type Lease struct {
 	// Lineage names the operation that the lease belongs to, over several holders, such as "build-7/test".
 	// It comes from the request, and a keep inherits it. It is empty if there is none. Fixed.
 	Lineage string `json:"lineage,omitempty"`
-	// Ordinal is the number that the request has in the order of its scope, such as a build number. If the
-	// holder succeeds, Record.Ordinal rises to it. 0 means none. Fixed.
+	// Ordinal is the number that the request has in the order of its scope, such as a build number. The grant
+	// raises Record.Started to it, and the success of the holder Record.Ordinal. 0 means none. Fixed.
 	Ordinal uint64 `json:"ordinal,omitempty"`
 
 	// Supersedable says that a newer request may replace the lease. Fixed.
@@ -305,6 +305,10 @@ type Record struct {
 	// Lowering is the last lowering of Ordinal. It stays, so that a late report of a success that it has
 	// taken back does not raise Ordinal again. It is zero if there was none.
 	Lowering Lowering `json:"lowering,omitzero"`
+	// Started has the highest ordinal that was granted since the last lowering. A request with a lower one is
+	// rejected too, unless it is a rollback or has Ordinal. It is zero if there was no such grant.
+	// Peer 0.9: the trailer carries it, like OrdinalEpoch.
+	Started StartedOrdinal `json:"-"`
 	// Listing belongs to the authority's inventory of devices, and the rules of this package only preserve
 	// it. It is empty, except in three cases:
 	//

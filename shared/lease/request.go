@@ -35,13 +35,13 @@ type AcquireRequest struct {
 	// Lineage names the operation that the request belongs to, over several holders. The request continues a
 	// keep that was made for it. It may be empty.
 	Lineage string
-	// Ordinal orders the runs of the scope: the request is refused if a higher one has succeeded.
-	// A request with 0 is never outdated.
+	// Ordinal orders the runs of the scope: the request is refused if a higher one has started, unless it
+	// repeats the highest success. A request with 0 is never outdated.
 	Ordinal uint64
 	// Supersedable is copied to the lease: a newer request may ask its holder to stop. The caller has
 	// derived it from the policies and the operation.
 	Supersedable bool
-	// Rollback lets Ordinal be lower than one that has succeeded. Such a grant is audited.
+	// Rollback lets Ordinal be lower than one that has started. Such a grant is audited.
 	Rollback bool `json:",omitempty"`
 
 	// Reservation is the id of the reservation that the grant consumes. It may be empty.

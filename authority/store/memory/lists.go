@@ -221,7 +221,7 @@ func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string,
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
 	found, err := runRead(ctx, s, "Ordinals", func(db *Database) []lease.Record {
 		return db.scopes.cloneRows(db.scopes.scan(func(r *lease.Record) bool {
-			return r.Ordinal != 0 && of.Selects(r.Scope.String()) && r.Scope.ID().Compare(after) > 0
+			return r.HighestOrdinal() != 0 && of.Selects(r.Scope.String()) && r.Scope.ID().Compare(after) > 0
 		}))
 	})
 	slices.SortFunc(found, func(a, b lease.Record) int { return a.Scope.ID().Compare(b.Scope.ID()) })

@@ -129,7 +129,8 @@ func (r *records) createChangeTable() {
 
 func (db *Database) putScope(rec lease.Record) {
 	before, _ := db.scopes.get(rec.Scope)
-	if before.Ordinal != rec.Ordinal || before.OrdinalEpoch != rec.OrdinalEpoch || before.Lowering != rec.Lowering {
+	hasOtherSuccess := before.Ordinal != rec.Ordinal || before.OrdinalEpoch != rec.OrdinalEpoch
+	if hasOtherSuccess || before.Lowering != rec.Lowering || before.Started != rec.Started {
 		db.markChanged(rec.Scope.ID(), rec.Scope, rec.Ordinal < before.Ordinal)
 	}
 	db.scopes.put(rec)

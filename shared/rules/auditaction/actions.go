@@ -98,7 +98,7 @@ const (
 	OrdinalLowered = "ordinal-lowered"
 	// OrdinalMoved says that the ordinal came from another site.
 	OrdinalMoved = "ordinal-moved"
-	// OrdinalPassed says that a rollback was granted although a higher ordinal had succeeded.
+	// OrdinalPassed says that a rollback was granted although a higher ordinal had started.
 	OrdinalPassed = "ordinal-passed"
 	// OrdinalRecorded says that an ordinal has succeeded which no release has recorded.
 	OrdinalRecorded = "ordinal-recorded"

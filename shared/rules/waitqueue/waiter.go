@@ -37,7 +37,7 @@ type Waiter struct {
 	// Priority is 0 to MaxPriority, and a higher one goes first. An operator can change it. Use Prioritize,
 	// which also moves OrderAt.
 	Priority int `json:"priority,omitempty"`
-	// Ordinal orders the runs of a scope: the request is refused once a higher one has succeeded. 0 means none.
+	// Ordinal orders the runs of a scope: the request is refused once a higher one has started. 0 means none.
 	Ordinal uint64 `json:"ordinal,omitempty"`
 	// Supersedable says that a newer request may take its place, in the queue and later as the holder. The
 	// policies of all its scopes allow that, and so does its operation.
@@ -45,7 +45,7 @@ type Waiter struct {
 	// Replaceable says that it replaces older waiting requests when it arrives, and that a newer one may
 	// replace it while it waits. It is set in mode latest, if the operation allows that. Continue clears it.
 	Replaceable bool `json:"replaceable,omitempty"`
-	// Rollback says that its operation is a rollback, so Ordinal may be lower than one that has succeeded.
+	// Rollback says that its operation is a rollback, so Ordinal may be lower than one that has started.
 	Rollback bool `json:"rollback,omitempty"`
 	// Operation is stored with each lease, for the history. No rule reads it.
 	// Data 0.8: it stored none, and drops it when it stores the waiter again.

@@ -36,12 +36,21 @@ func buildAdvice(x Explanation) advice {
 
 // adviseOrdinal names the ordinal below which runs are refused (FC-38).
 func adviseOrdinal(x Explanation) []string {
-	if x.Ordinal == 0 {
+	highest := max(x.Ordinal, x.StartedOrdinal)
+	if highest == 0 {
 		return nil
 	}
+	rule := fmt.Sprintf("The highest successful ordinal is %d. Runs with a lower ordinal are refused.", x.Ordinal)
+	if highest > x.Ordinal {
+		rule = fmt.Sprintf("Ordinal %d has started and has not succeeded, so it may be partly deployed. Runs with a lower ordinal are refused.", highest)
+	}
+	rule += " A run with --operation rollback is not."
+	if highest > x.Ordinal && x.Ordinal != 0 {
+		rule += fmt.Sprintf(" Nor is a run with the highest successful ordinal, %d.", x.Ordinal)
+	}
 	return []string{
-		fmt.Sprintf("The highest successful ordinal is %d. Runs with a lower ordinal are refused. A run with --operation rollback is not.", x.Ordinal),
-		fmt.Sprintf("If that ordinal was a mistake, lower it: forgeyard lower-ordinal %s --from %d --to <last correct ordinal> --reason \"<why>\"", x.Scope, x.Ordinal),
+		rule,
+		fmt.Sprintf("If the highest ordinal was a mistake, lower it: forgeyard lower-ordinal %s --from %d --to <last correct ordinal> --reason \"<why>\"", x.Scope, highest),
 	}
 }
 

@@ -42,7 +42,9 @@ type Explanation struct {
 	Epoch epoch.Epoch
 	// Ordinal is the highest ordinal that has succeeded, or 0.
 	Ordinal uint64
-	Reason  string
+	// StartedOrdinal is the highest ordinal that was granted, or 0.
+	StartedOrdinal uint64
+	Reason         string
 	// LostData is true if a data loss has closed the scope.
 	LostData bool
 	// Manual is true if only an operator can open the scope after that data loss.
@@ -158,6 +160,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Operator, text strin
 		return Explanation{}, err
 	}
 	x := Explanation{Scope: view.Record.Scope, Epoch: view.Record.Epoch, Ordinal: view.Record.Ordinal, Reason: view.Record.Reason, State: StateFree, Queued: view.Record.Queued}
+	x.StartedOrdinal = view.Record.Started.Ordinal
 	found := c.cfg.Policies.Find(x.Scope)
 	x.Policy, x.PolicyFrom = c.core.Inventory().AdjustPolicy(view.Record, found.Policy), found.Source
 	if x.Policy.ResetsFreeScope {

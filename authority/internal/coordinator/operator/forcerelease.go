@@ -100,7 +100,7 @@ type LowerOrdinal struct {
 	Reason    string
 }
 
-// LowerOrdinal lowers the highest successful ordinal of a scope, so that runs with smaller
+// LowerOrdinal lowers the highest ordinal of a scope, so that runs with smaller
 // ordinals are accepted again.
 func (c *Coordinator) LowerOrdinal(ctx context.Context, p access.Operator, r LowerOrdinal) (lease.Answer, bool, error) {
 	if err := checkForceRoleAndReason(p, &r.Reason); err != nil {

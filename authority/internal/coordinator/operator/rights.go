@@ -70,7 +70,7 @@ func (c *Coordinator) loadScopeWithRole(ctx context.Context, p access.Operator, 
 func (c *Coordinator) isKnownScope(ctx context.Context, view store.ScopeView, role access.Role) (bool, error) {
 	rec := view.Record
 	wasGranted := rec.Epoch != 0 || len(view.Leases) > 0
-	if wasGranted || rec.Queued != 0 || rec.Ordinal != 0 {
+	if wasGranted || rec.Queued != 0 || rec.HighestOrdinal() != 0 {
 		return true, nil
 	}
 	inv := c.core.Inventory()

@@ -108,6 +108,14 @@ func TestTrailer_CarriesTheOrdinalEpochOfEachRecord(t *testing.T) {
 	require.Contains(t, values[2], `"ordinal_epochs":{"1":`)
 }
 
+func TestTrailer_CarriesTheStartedOrdinalOfEachRecord(t *testing.T) {
+	t.Parallel()
+	records := []lease.Record{{Epoch: 5}, {Epoch: 7, Started: lease.StartedOrdinal{Ordinal: 43, Epoch: 7}}}
+	text, values := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Scopes: records}}}})
+	require.NotContains(t, text, "43")
+	require.Contains(t, values[2], `"started_ordinals":{"1":`)
+}
+
 func TestCheckIn_HasOneJobInItsTrailer(t *testing.T) {
 	t.Parallel()
 	waiters := []waitqueue.Waiter{{ID: "W1"}, {ID: "W2", OneJob: true}}

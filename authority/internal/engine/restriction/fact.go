@@ -29,7 +29,7 @@ type Fact struct {
 	Block *lease.Lease `json:"block,omitempty"`
 }
 
-// Ordinal is the highest ordinal that has succeeded on a scope, with its last lowering.
+// Ordinal has the highest ordinals that have started and succeeded on a scope, with its last lowering.
 type Ordinal struct {
 	Scope scope.Scope        `json:"scope"`
 	State lease.OrdinalState `json:"state"`

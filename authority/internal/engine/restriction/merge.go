@@ -84,10 +84,15 @@ func (m Merger) mergeOrdinal(known lease.OrdinalState) lease.Change {
 	if after == before {
 		return lease.Change{}
 	}
-	ch := lease.Change{Scope: new(m.Case.Scope.WithOrdinalState(after))}
-	if after.Ordinal != before.Ordinal {
-		reason := fmt.Sprintf("the highest ordinal is %d; the database had %d", after.Ordinal, before.Ordinal)
-		ch.Audit = m.newAuditLines(chooseAction(after.Ordinal > before.Ordinal), m.Case.Scope.Epoch, reason)
+	rec := m.Case.Scope.WithOrdinalState(after)
+	ch := lease.Change{Scope: &rec}
+	had, has := before.Ordinal, after.Ordinal
+	if has == had {
+		had, has = m.Case.Scope.HighestOrdinal(), rec.HighestOrdinal()
+	}
+	if has != had {
+		reason := fmt.Sprintf("the highest ordinal is %d; the database had %d", has, had)
+		ch.Audit = m.newAuditLines(chooseAction(has > had), rec.Epoch, reason)
 	}
 	return ch
 }

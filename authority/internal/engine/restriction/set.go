@@ -230,8 +230,8 @@ func (s *Set) appendOrdinal(facts []Fact, rec *lease.Record) []Fact {
 		return facts
 	}
 	known := s.history[OfOrdinal][key{kind: OfOrdinal, scope: rec.Scope}].Ordinal
-	isUnchanged := known != nil && known.State.Ordinal == state.Ordinal && known.State.Lowering == state.Lowering
-	if isUnchanged {
+	hasSameSuccess := known != nil && known.State.Ordinal == state.Ordinal
+	if hasSameSuccess && known.State.Lowering == state.Lowering && known.State.Started == state.Started {
 		return facts
 	}
 	return append(facts, Fact{Ordinal: &Ordinal{Scope: rec.Scope, State: state}})

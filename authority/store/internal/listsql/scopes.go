@@ -17,7 +17,8 @@ func (d Dialect) Scopes(columns string, of store.Selection, text string, limit i
 
 // Ordinals returns the query for one page of the scopes that have an ordinal.
 func (d Dialect) Ordinals(columns string, of store.Selection, after scope.ID, limit int) List {
-	where := allOf(sqlCondition(`ordinal <> 0`), sqlCondition(`id > ?`, after[:]), d.matchesSelection(`name`, of))
+	hasOrdinal := anyOf(sqlCondition(`ordinal <> 0`), sqlCondition(`lowering LIKE '%"started"%'`))
+	where := allOf(hasOrdinal, sqlCondition(`id > ?`, after[:]), d.matchesSelection(`name`, of))
 	return List{parts: []Query{d.buildQuery(`SELECT `+columns+` FROM scope`, where, ` ORDER BY id`)}, limit: limit}
 }
 

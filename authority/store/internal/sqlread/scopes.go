@@ -49,14 +49,14 @@ var scopeTable = Table[lease.Record, ScopeRow]{
 			epoch:        int64(rec.Epoch),
 			ordinal:      int64(rec.Ordinal),
 			ordinalEpoch: int64(rec.OrdinalEpoch),
-			lowering:     encodeLowering(rec.Lowering),
+			lowering:     encodeLowering(rec),
 		}
 	},
 	fromRow: func(r *ScopeRow) (_ lease.Record, err error) {
 		r.Epoch = epoch.Epoch(r.epoch)
 		r.Ordinal = uint64(r.ordinal)
 		r.OrdinalEpoch = epoch.Epoch(r.ordinalEpoch)
-		if r.Lowering, err = decodeLowering(r.lowering); err != nil {
+		if err = decodeLowering(r.lowering, &r.Record); err != nil {
 			return r.Record, err
 		}
 		r.Scope, err = scope.Parse(r.name)
@@ -64,21 +64,33 @@ var scopeTable = Table[lease.Record, ScopeRow]{
 	},
 }
 
-func encodeLowering(l lease.Lowering) string {
-	if l == (lease.Lowering{}) {
+// loweringColumn is the JSON of the column lowering: the last lowering, and the highest ordinal that has started
+// since then. A column of its own would need a migration, after which 0.9 could not open the embedded store.
+// Peer 0.9: it ignores Started, and drops it when it writes the row. So its lowering takes back the grants too.
+type loweringColumn struct {
+	lease.Lowering
+	Started lease.StartedOrdinal `json:"started,omitzero"`
+}
+
+func encodeLowering(rec *lease.Record) string {
+	column := loweringColumn{Lowering: rec.Lowering, Started: rec.Started}
+	if column == (loweringColumn{}) {
 		return ""
 	}
-	text, _ := json.Marshal(l) // every field can be encoded
+	text, _ := json.Marshal(column) // every field can be encoded
 	return string(text)
 }
 
-func decodeLowering(text string) (lease.Lowering, error) {
-	if text == "" {
-		return lease.Lowering{}, nil
+func decodeLowering(text string, into *lease.Record) error {
+	var column loweringColumn
+	if text != "" {
+		if err := json.Unmarshal([]byte(text), &column); err != nil {
+			return err
+		}
 	}
-	var l lease.Lowering
-	err := json.Unmarshal([]byte(text), &l)
-	return l, err
+	into.Lowering = column.Lowering
+	into.Started = column.Started
+	return nil
 }
 
 // RecordColumns are the columns that ScanRecord reads, of the table scope.
