@@ -43,7 +43,7 @@ func acknowledgedGuards() []mutant {
 // featureGuards are the guards where two features meet.
 func featureGuards() []mutant {
 	return slices.Concat(departureRules(), arrivalRules(), deadlockGuards(), acknowledgedGuards(), recoveryRules(), restrictionRules(), reclaimRules(),
-		clockStepRules(), deviceRules(), unseenScopeRules(), restoreRules(), loweringRules(), replayedRowRules(), delegationRules())
+		clockStepRules(), deviceRules(), unseenScopeRules(), restoreRules(), loweringRules(), startedOrdinalRules(), replayedRowRules(), delegationRules())
 }
 
 func TestEveryMutantWhereFeaturesMeetIsKilled(t *testing.T) {

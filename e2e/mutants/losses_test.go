@@ -53,6 +53,29 @@ func loweringRules() []mutant {
 	}
 }
 
+// startedOrdinalRules keep an older build from following a newer one that has not succeeded.
+func startedOrdinalRules() []mutant {
+	const (
+		state = "shared/lease/ordinal.go"
+		unit  = rules + " -run=TestStartedOrdinal_"
+	)
+	return []mutant{
+		{"FC-38: a grant starts its ordinal", "shared/lease/acquire.go", "new(rec.withGrant(l))", "&rec", storyBreaks("older-build-follows-a-failed-one", "acknowledged")},
+		{"FC-38: a started ordinal refuses a lower one", state, "r.Ordinal < rec.HighestOrdinal() &&", "r.Ordinal < rec.Ordinal &&", unit + "Refuses"},
+		{"FC-38: the highest success may run again", state, "repeatsSuccess := r.Ordinal == rec.Ordinal", "repeatsSuccess := false", unit + "Rises"},
+		{"FC-38: a check starts no ordinal", state, " && l.Purpose == Work && ", " && ", unit + "Rises"},
+		{"FC-38: a started ordinal does not fall", state, "if isHigher && !isTakenBack {", "if (isHigher || true) && !isTakenBack {", unit + "Rises"},
+		{"FC-38: a started ordinal can be lowered", state, " || r.From == rec.Started.Ordinal", "", unit + "IsTakenBack"},
+		{"FC-38: a lowering raises no success", state, "min(rec.Ordinal, r.To)", "r.To", unit + "IsTakenBack"},
+		{"FC-38: a lowering takes back the grant of a holder", state, "isTakenBack := other.Epoch <= l.Epoch", "isTakenBack := l.TakesBack(other.Epoch)", unit + "Merges"},
+		{"FC-38: a merge keeps a started ordinal", state, "s.Started = s.Started.orHigher(other.Started, s.Lowering)", "", unit + "Merges"},
+		{"FC-38: a reclaim starts the ordinal again", "shared/lease/reclaim.go", "before.withGrant(held)", "before", storyBreaks("reclaim-restores-a-started-ordinal", "acknowledged")},
+		{"FC-38: a replica keeps a started ordinal", "authority/internal/engine/restriction/set.go", " && known.State.Started == state.Started", "", storyBreaks("restore-keeps-a-started-ordinal", "acknowledged")},
+		{"FC-38: a check-in has the started ordinal", "authority/internal/engine/recovery/legacytrailer.go", "r.Started = later.StartedOrdinals[position]", "", engine + "/recovery -run=TestTrailer_CarriesTheStarted"},
+		{"FC-38: a started ordinal moves with its domain", "authority/store/memory/sites.go", " || before.Started != rec.Started", "", storyBreaks("sites-started-ordinal-moves", "acknowledged")},
+	}
+}
+
 // replayedRowRules have a kind of row each that a recovery writes again.
 func replayedRowRules() []mutant {
 	const replay = "authority/internal/engine/recovery/replay.go"

@@ -54,11 +54,11 @@ func (l *lane) requireCut(t *testing.T, j *job, provider *reception) {
 	require.NotContains(t, l.listEffectStates(t, j.scope), "succeeded")
 }
 
-// hasOrdinal reports whether the scope refuses an older build.
+// hasOrdinal reports whether the scope has recorded the success of the job.
 func (l *lane) hasOrdinal(t *testing.T, j *job) bool {
-	code, output := l.stack.RunAsJob(l.sidecar, "run", "--scope", j.scope, "--ordinal", fmt.Sprint(ordinal-1), "--wait", "1m", "--", "true")
-	require.True(t, code == 0 || strings.Contains(output, "outdated"), output)
-	return code != 0
+	code, output := l.stack.RunAsJob(l.sidecar, "run", "--scope", j.scope, "--wait", "1m", "--", "true") // waits for its release
+	require.Zero(t, code, output)
+	return strings.Contains(l.stack.MustRun("explain", j.scope), fmt.Sprint("The highest successful ordinal is ", ordinal))
 }
 
 func TestSlowProvider_GetsAllBeyondTheTTLAndTheSettleTimeout(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -129,7 +130,7 @@ func TestFailover_ReplaysTheCheckInOfTheOtherRelease(t *testing.T) {
 			h.makeStaleStandby()
 			s := h.startJobs()
 			const loseResponse = `curl -sS -X PUT -d half "$FORGEYARD_URL_PLANS/plans/half?answer=lost"`
-			h.userWith(h.old).startJob(h.nodes[0], "acme/environment:half", loseResponse, "--wait", "1m").requireExit(0)
+			h.userWith(h.old).startJob(h.nodes[0], "acme/environment:half", loseResponse, "--wait", "1m", "--ordinal", "43").requireExit(0)
 
 			require.NoError(t, reader.Pause())
 			h.failOver()
@@ -138,6 +139,7 @@ func TestFailover_ReplaysTheCheckInOfTheOtherRelease(t *testing.T) {
 			require.NoError(t, reader.Resume())
 
 			require.Regexp(t, `\[\]\{.*"causes":`, checkIn, "the trailer has the cause of the unknown write")
+			require.Equal(t, name == "old reads new", strings.Contains(checkIn, `"started_ordinals":`))
 			require.Equal(t, "no-response", h.awaitRow(`SELECT unknown_cause FROM effect WHERE state = 'unknown'`))
 			require.NoError(t, writer.Restart(t.Context()))
 			s.goesOn("after the failover")

@@ -122,10 +122,10 @@ func testCancelledStep(l *laptop) {
 
 func testResults(l *laptop) {
 	const scope = checked + "results"
-	l.runShell(scope, "exit 3", "--ordinal", "9").requireExit(3)
 	l.runShell(scope, "true", "--ordinal", "7").requireExit(0)
-	l.startOnOther("--scope", scope, "--ordinal", "6", "--", "true").requireExit(exitRefused)
-	l.startOnOther("--scope", scope, "--ordinal", "8", "--", "true").requireExit(0)
+	l.runShell(scope, "exit 3", "--ordinal", "9").requireExit(3)
+	l.startOnOther("--scope", scope, "--ordinal", "8", "--", "true").requireExit(exitRefused)
+	l.startOnOther("--scope", scope, "--ordinal", "7", "--", "true").requireExit(0) // still the highest success
 
 	require.Contains(l.t, l.runShell(scope, "kill -KILL $$").requireExit(137), "SIGKILL ended the command")
 	l.startOnOther("--scope", scope, "--", "true").requireExit(exitBlocked)
@@ -133,6 +133,7 @@ func testResults(l *laptop) {
 
 func testCancelledSuccess(l *laptop) {
 	const scope = free + "cancelled"
+	l.runShell(scope, "true", "--ordinal", "41").requireExit(0) // it may run again until a higher one succeeds
 	j := l.runShell(scope, `trap "exit 0" TERM; echo >planning; while :; do sleep 0.1; done`, "--ordinal", "42")
 	l.awaitFile("planning")
 
@@ -206,6 +207,7 @@ func testLeftovers(l *laptop) {
 func testUnfinishedWork(l *laptop) {
 	const listens = `perl -MIO::Socket::IP -e '$s = IO::Socket::IP->new(Listen => 1, LocalHost => "0.0.0.0") or die; fork or sleep'`
 	const connects = `bash -c 'exec 3<>/dev/tcp/${FORGEYARD_ADDR_RAW/://}; sleep 987 &'`
+	l.runShell(free+"service", "true", "--ordinal", "41").requireExit(0) // it may run again until a higher one succeeds
 	require.Contains(l.t, l.runShell(free+"service", listens, "--ordinal", "42").requireExit(1), "that service is down")
 	l.startOnOther("--scope", free+"service", "--ordinal", "41", "--", "true").requireExit(0)
 	require.Contains(l.t, l.runShell(free+"client", connects, "--open-ports").requireExit(1), "had an open connection through the sidecar")

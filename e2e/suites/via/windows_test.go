@@ -116,6 +116,7 @@ func TestVia_RunsUnderWine(t *testing.T) {
 
 	w.requireArgumentsOfBatchFile()
 
+	w.startOnOther("--scope", checked+"codes", "--ordinal", "8", "--", "true").requireExit(0)
 	w.requireExitCode(checked+"codes", 256)
 	w.startOnOther("--scope", checked+"codes", "--ordinal", "8", "--", "true").requireExit(0) // 9 has not succeeded
 	const accessViolation = 0xC0000005
