@@ -28,9 +28,10 @@ func TestKeepDespiteFailure_KeepsTheScopesOfARunAndRecordsNoOrdinal(t *testing.T
 
 	_, said = j.step(113, run+"-- true")
 	require.Regexp(t, "is kept for the next job of mine until .*started by kim", said)
-	j.step(4, run+keepsFailures+` --if-kept --ordinal 42 -- sh -c 'exit 4'`)
+	j.step(4, run+keepsFailures+` --if-kept --ordinal 43 -- sh -c 'exit 4'`)
 	j.step(127, run+keepsFailures+` --if-kept -- no-such-command`)
-	j.step(0, run+`--lineage mine --if-kept --ordinal 41 -- true`)
+	j.step(117, run+`--lineage mine --if-kept --ordinal 42 -- true`) // 43 has started
+	j.step(0, run+`--lineage mine --if-kept --ordinal 43 -- true`)
 }
 
 func TestKeepDespiteFailure_TellsARunThatItsScopeIsNotKept(t *testing.T) {

@@ -284,11 +284,12 @@ func newLowerOrdinalCommand(a *cli.App) *cobra.Command {
 	r := &pb.LowerOrdinalRequest{}
 	cmd := &cobra.Command{
 		Use:   "lower-ordinal <scope>",
-		Short: "Correct the highest successful ordinal (build number) of a scope",
-		Long: "After a run with --ordinal has succeeded, runs with a lower ordinal are rejected as\n" +
-			"outdated, except rollbacks. This command lowers that number after a mistyped\n" +
-			"--ordinal, so that runs with smaller ordinals are accepted again. The current\n" +
-			"holder keeps its lease, and its ordinal counts when it succeeds.",
+		Short: "Correct the highest ordinal (build number) of a scope",
+		Long: "After a run with --ordinal has started, runs with a lower ordinal are rejected as\n" +
+			"outdated. This command corrects a mistyped --ordinal, so that runs with smaller\n" +
+			"ordinals are accepted again. It takes back the start of every run so far, and lowers\n" +
+			"the highest success if that is above --to. The current holder keeps its lease, and\n" +
+			"its ordinal counts when it succeeds.",
 		Example: "  forgeyard lower-ordinal acme/environment:prod --from 20261217 --to 412 --reason 'the date instead of the build number'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -302,7 +303,7 @@ func newLowerOrdinalCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().Uint64Var(&r.From, "from", 0, "highest successful ordinal, as explain shows it (required)")
+	cmd.Flags().Uint64Var(&r.From, "from", 0, "highest ordinal that has started or succeeded, as explain shows it (required)")
 	r.To = new(uint64)
 	cmd.Flags().Uint64Var(r.To, "to", 0, "correct highest ordinal; 0: none has succeeded (required)")
 	cmd.Flags().StringVar(&r.Reason, "reason", "", "reason for the audit log (required)")

@@ -99,7 +99,7 @@ func (f *runFlags) addWaitFlags(set *pflag.FlagSet) {
 	f.skip.addFlags(set)
 	set.Func("mode", lease.ModeNames()+" (default: as the policy says)", f.setMode)
 	set.Func("priority", fmt.Sprintf("0 to %d; higher priorities are served earlier (default 0)", waitqueue.MaxPriority), f.setPriority)
-	set.Func("ordinal", "`number` of this run; it is refused if a run with a higher number has succeeded on the scope, unless it is a rollback", f.setOrdinal)
+	set.Func("ordinal", "`number` of this run; it is refused if a run with a higher number has started on the scope, unless it is a rollback or repeats the highest success", f.setOrdinal)
 	set.BoolVar(&f.patient, "patient", false, "also wait while the scope is closed")
 	set.StringVar(&f.override, "override-freeze", "", "ignore a freeze of the scope; the `reason` is written to the audit log")
 }
