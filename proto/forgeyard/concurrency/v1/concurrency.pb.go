@@ -2225,7 +2225,7 @@ type LowerOrdinalRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CommandId     string                 `protobuf:"bytes,1,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // A ULID that names the command. In JSON, the header Idempotency-Key can replace it.
 	Scope         string                 `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`                          // The name of the scope: tenant/kind:name.
-	From          uint64                 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`                           // The highest successful ordinal, as the caller saw it.
+	From          uint64                 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`                           // The highest ordinal that has started or succeeded, as the caller saw it.
 	To            *uint64                `protobuf:"varint,4,opt,name=to,proto3,oneof" json:"to,omitempty"`                         // The last correct ordinal, or 0 if no run has succeeded. Required.
 	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`                        // The reason, for the audit log. At most 500 bytes.
 	unknownFields protoimpl.UnknownFields

@@ -92,7 +92,7 @@ type ConcurrencyServiceClient interface {
 	//
 	// It needs the role concurrency.force_release.
 	ForceRelease(ctx context.Context, in *ForceReleaseRequest, opts ...grpc.CallOption) (*ForceReleaseResponse, error)
-	// LowerOrdinal lowers the highest successful ordinal of a scope. Use it after a run with a
+	// LowerOrdinal lowers the highest ordinal of a scope. Use it after a run with a
 	// mistyped ordinal, so that runs with smaller ones are accepted again.
 	//
 	// It needs the role concurrency.force_release.
@@ -491,7 +491,7 @@ type ConcurrencyServiceServer interface {
 	//
 	// It needs the role concurrency.force_release.
 	ForceRelease(context.Context, *ForceReleaseRequest) (*ForceReleaseResponse, error)
-	// LowerOrdinal lowers the highest successful ordinal of a scope. Use it after a run with a
+	// LowerOrdinal lowers the highest ordinal of a scope. Use it after a run with a
 	// mistyped ordinal, so that runs with smaller ones are accepted again.
 	//
 	// It needs the role concurrency.force_release.

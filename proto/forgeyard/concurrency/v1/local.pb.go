@@ -493,7 +493,7 @@ type HoldRequest struct {
 	More            []*HoldAsk `protobuf:"bytes,11,rep,name=more,proto3" json:"more,omitempty"`           // granted together with scope, or nothing is
 	Mode            string     `protobuf:"bytes,12,opt,name=mode,proto3" json:"mode,omitempty"`           // queue, cancel-previous, reject-new, allow-parallel, latest; empty: the policy's
 	Priority        int32      `protobuf:"varint,13,opt,name=priority,proto3" json:"priority,omitempty"`  // 0 to 63, higher goes first
-	Ordinal         uint64     `protobuf:"varint,14,opt,name=ordinal,proto3" json:"ordinal,omitempty"`    // refused when a higher one has succeeded; 0: none
+	Ordinal         uint64     `protobuf:"varint,14,opt,name=ordinal,proto3" json:"ordinal,omitempty"`    // refused when a higher one has started, unless it repeats the highest success; 0: none
 	Operation       string     `protobuf:"bytes,15,opt,name=operation,proto3" json:"operation,omitempty"` // deploy, rollback, ...: some are never superseded
 	// The operation that this belongs to, over several holds. An equal name shares no lease: such a
 	// request waits on this node, and is refused on another. A descendant of the holder's process shares
