@@ -135,6 +135,9 @@ func (j *Judge) checkReclaim(g *Grant) {
 	if g.successor != nil {
 		j.Break("I2", "%s is stored again after %s was granted", g, g.successor)
 	}
+	if g.lease.Ordinal != g.grantedOrdinal { // a replica that knows its start would hide this from the other judges
+		j.Break(Acknowledged, "%s is stored again without its ordinal %d", g, g.grantedOrdinal)
+	}
 	g.lost &^= database
 	g.ended = g.lease.State == lease.Ended
 	if !g.ended {
