@@ -94,7 +94,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 	}
 	cmd.Flags().StringArrayVar(&r.scopes, "scope", nil, "release nothing if the job has acquired more than this `scope`; can be repeated")
 	cmd.Flags().StringVar(&r.lineage, "lineage", "", "`name` that was given to forgeyard acquire (default: $"+wrap.LineageVariable+", which it prints)")
-	cmd.Flags().BoolVar(&r.succeeded, "succeeded", false, "record that the steps have succeeded; --ordinal and --keep-for of forgeyard acquire count only then")
+	cmd.Flags().BoolVar(&r.succeeded, "succeeded", false, "record that the steps have succeeded; only then does --ordinal of forgeyard acquire count as a success, and --keep-for keep the scope")
 	return cmd
 }
 
