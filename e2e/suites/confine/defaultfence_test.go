@@ -104,6 +104,7 @@ func TestDefaultFence_RefusedSudoFailsTheRunAndRecordsNoSuccess(t *testing.T) {
 		return
 	}
 	const inner = "forgeyard run --scope acme/environment:inner --wait 1m --ordinal "
+	m.run("sh", "-c", inner+"6 -- true") // it may run again until a higher one succeeds
 	job, log := m.runScript(t, slices.Concat(asUser().wrapper, m.runCommand()), inner+`7 -- sh -c 'sudo -n true || true'; echo "inner: $?"`)
 	require.Equal(t, 1, job.exitCode, log)
 	require.Contains(t, job.output, "inner: 1")

@@ -150,7 +150,7 @@ func TestOnlyANewerRunReplacesAConvertedJob(t *testing.T) {
 			running := start("102").awaitLog(holding)
 			older := start("101")
 			require.False(t, older.awaitExit())
-			require.Contains(t, older.readLog(), "higher ordinal 102")
+			require.Contains(t, older.readLog(), "ordinal 102 has already started")
 			require.NotRegexp(t, startedWork, older.readLog())
 			newer := start("103")
 			newer.finishWork(0)

@@ -76,6 +76,7 @@ func TestGitea_RecordsAnOrdinalOnlyAfterASuccess(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			scope := "acme/environment:" + name
+			s.recordSuccess(t, scope, "41")
 			j := s.newJob(t).startActAs(giteaVariable, inputs{"scope": scope, "ordinal": "42", "job-status": jobStatus})
 
 			j.awaitLog(holding).finishWork(c.exitCode)

@@ -17,7 +17,14 @@ var holders = map[string]func(*job, inputs) *job{
 	"hidden-job": func(j *job, with inputs) *job { return j.startHiddenJobLocally(with, nil) },
 }
 
-func TestOrdinal_RefusesAnOlderBuildOnlyAfterASuccess(t *testing.T) {
+// recordSuccess runs a build that succeeds. It may run again until a higher ordinal has succeeded, so its
+// refusal shows such a success.
+func (s *site) recordSuccess(t *testing.T, scope, ordinal string) {
+	t.Helper()
+	s.runForgeyard(t, s.other, 0, "run", "--scope", scope, "--wait", "1m", "--ordinal", ordinal, "--", "true")
+}
+
+func TestOrdinal_RefusesTheLastGoodBuildOnlyAfterASuccess(t *testing.T) {
 	t.Parallel()
 	for name, start := range holders {
 		t.Run(name, func(t *testing.T) {
@@ -25,16 +32,19 @@ func TestOrdinal_RefusesAnOlderBuildOnlyAfterASuccess(t *testing.T) {
 			s := newSiteWithFreeCancels(t)
 			startBuild := func(ordinal string) *job { return start(s.newJob(t), inputs{"scope": prod, "ordinal": ordinal}) }
 
-			startBuild("44").awaitLog(holding).signal(syscall.SIGINT)
+			s.recordSuccess(t, prod, "41")
+			startBuild("42").awaitLog(holding).signal(syscall.SIGINT)
 			startBuild("43").awaitLog(holding).finishWork(3)
-			newer := startBuild("42").awaitLog(holding)
+			s.runForgeyard(t, s.other, refused, "run", "--scope", prod, "--wait", "1m", "--ordinal", "42", "--", "true")
+			s.recordSuccess(t, prod, "41")
+			newer := startBuild("44").awaitLog(holding)
 			newer.finishWork(0)
 			require.True(t, newer.awaitExit())
 
 			older := startBuild("41")
 			older.finishWork(0)
 			require.False(t, older.awaitExit())
-			require.Regexp(t, "ordinal 41.* 42", older.readLog())
+			require.Regexp(t, "ordinal 41.* 44", older.readLog())
 			require.NotContains(t, older.readLog(), holding)
 		})
 	}
@@ -43,6 +53,7 @@ func TestOrdinal_RefusesAnOlderBuildOnlyAfterASuccess(t *testing.T) {
 func TestOrdinal_OfALaterUseOfTheActionIsRecorded(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
+	s.recordSuccess(t, prod, "41")
 	uses := []inputs{{"scope": "acme/environment:shared"}, {"scope": prod, "ordinal": "42"}}
 	require.True(t, s.newJob(t).startWorker(uses).awaitExit())
 	s.runForgeyard(t, s.other, refused, "run", "--scope", prod, "--ordinal", "41", "--", "true")
@@ -51,6 +62,7 @@ func TestOrdinal_OfALaterUseOfTheActionIsRecorded(t *testing.T) {
 func TestOrdinal_OfAStepIsRecordedAlthoughTheJobFails(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
+	s.recordSuccess(t, prod, "41")
 	uses := []inputs{{"scope": prod, "ordinal": "42"}}
 	require.False(t, s.newJob(t).startWorker(uses, "forgeyard run --scope "+prod+" --ordinal 42 -- true", "false").awaitExit())
 	s.runForgeyard(t, s.other, refused, "run", "--scope", prod, "--ordinal", "41", "--", "true")

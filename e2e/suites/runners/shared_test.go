@@ -187,6 +187,7 @@ func TestShared_ChangesNothingInsideAnOrdinaryLease(t *testing.T) {
 func TestShared_KeepsTheOrdinalOfAnotherUse(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
+	s.recordSuccess(t, prod, "41")
 	uses := []inputs{{"scope": prod, "ordinal": "42"}, sharedUse}
 	require.True(t, s.newJob(t).startWorker(uses).awaitExit())
 	s.runForgeyard(t, s.other, refused, "run", "--scope", prod, "--ordinal", "41", "--", "true")
