@@ -100,7 +100,13 @@ func TestUsualSockets_AHealthyJobDoesNotNoticeTheCoverOfPostgres(t *testing.T) {
 		script := fmt.Sprintf("mount -t tmpfs disk /srv/disk; grep -c PGSQL /proc/self/mountinfo /proc/%d/mountinfo -h", os.Getpid())
 		job, log := m.runScript(t, m.runCommand(), script)
 		require.Equal(t, "1\n0\n", job.output, log)
+		require.Empty(t, log)
 		m.run("umount", "/srv/disk")
+	})
+	t.Run("the log names a mount that stays in the job", func(t *testing.T) {
+		job, log := m.runScript(t, m.runCommand(), "mkdir '/run/own disk'; mount -t tmpfs disk '/run/own disk'")
+		require.Zero(t, job.exitCode, log)
+		require.Regexp(t, `^forgeyard: fence: only the job has seen its mount on "/run/own disk"[^\n]*\n$`, log)
 	})
 	t.Run("a machine without mounts", func(t *testing.T) {
 		deniedCall{number: unix.SYS_MOUNT}.apply(t)

@@ -55,7 +55,7 @@ func (m mounter) allowLaterMounts(run runConn) error {
 	if err := m.enterNamespace(); err != nil {
 		return fmt.Errorf("a unix socket or a device's port that appears during this job will not be fenced: no mount namespace: %w", err)
 	}
-	return run.tell(mountsRequest, "")
+	return offerFile(run, mountsRequest, "mountinfo", unix.O_RDONLY)
 }
 
 // watchFolders calls update in the background: at once, and after each new entry in a folder or change of its

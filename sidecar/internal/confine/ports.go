@@ -128,7 +128,7 @@ func (c *portCovers) watchPorts() {
 	if c.stream == nil {
 		return
 	}
-	if !n.hasMountNamespace {
+	if !n.mounts.hasNamespace() {
 		c.stream.Close()
 		return
 	}

@@ -5,8 +5,6 @@ package confine
 import (
 	"errors"
 	"fmt"
-	"io"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -131,7 +129,6 @@ func (r *socketRelay) isBoundByJob(path string) bool {
 	if r.jobSockets == nil { // the job has not started
 		return false
 	}
-	table, _ := io.ReadAll(io.NewSectionReader(r.jobSockets, 0, math.MaxInt64)) // the run keeps the network alive
 	isAtPath := func(match []string) bool { return resolveSocket(match[1]) == path }
-	return slices.ContainsFunc(boundSocket.FindAllStringSubmatch(string(table), -1), isAtPath)
+	return slices.ContainsFunc(boundSocket.FindAllStringSubmatch(readFromStart(r.jobSockets), -1), isAtPath)
 }
