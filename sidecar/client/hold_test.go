@@ -163,6 +163,22 @@ func TestGivenUpWaitHoldsNothing(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestAcquire_BlocksNothingIfItGivesUpAtItsGrant(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	next := dial(t, s)
+	ctx, cancel := context.WithCancel(within(t))
+	var nextErr error
+	_, err := dial(t, s).Acquire(ctx, prod(t), client.OnEvent(func(e client.Event) {
+		if e.State == ownership.Owned && ctx.Err() == nil { // Acquire learns of the grant only after this
+			cancel()
+			_, nextErr = next.Acquire(within(t), prod(t), client.Wait(patience))
+		}
+	}))
+	require.ErrorIs(t, err, context.Canceled)
+	require.NoError(t, nextErr)
+}
+
 func TestRefusalsAreTyped(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())

@@ -41,6 +41,24 @@ func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err err
 	return unknown, err
 }
 
+// giveUpTimeout is how long a sidecar that does not respond can delay an Acquire that was given up.
+const giveUpTimeout = 500 * time.Millisecond
+
+// giveUp releases a request that Acquire has given up. Its grant may be on its way, and the end of the stream alone
+// would then count as a crash of the job.
+func (h *Hold) giveUp(values context.Context) {
+	ctx, cancel := context.WithTimeout(values, giveUpTimeout)
+	defer cancel()
+	select {
+	case <-h.firstEvent:
+	case <-h.followerDone:
+	case <-ctx.Done():
+	}
+	if key := h.Key(); key != "" {
+		_, _ = h.c.api.Release(ctx, &pb.LocalReleaseRequest{HoldKey: key, NoWait: true}) // the end of the stream follows
+	}
+}
+
 // ReleaseChecked is another name for Release.
 func (h *Hold) ReleaseChecked(ctx context.Context, how ...Ending) (unknown int, err error) {
 	return h.Release(ctx, how...)

@@ -21,7 +21,7 @@ func TestRelease_ReportsTheResultOfTheWork(t *testing.T) {
 		"failed (exit -1)": {client.Failed(-1)}, // os/exec has this code for a killed command
 		"unknown":          nil,
 	} {
-		h, err := c.Acquire(within(t), prod(t))
+		h, err := c.Acquire(within(t), prod(t), client.As(lease.HolderController, "shop")) // so the kill blocks nothing
 		require.NoError(t, err)
 		_, err = h.Release(within(t), how...)
 		require.NoError(t, err)
