@@ -17,6 +17,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/testkit/archtest"
 )
 
@@ -197,12 +198,16 @@ func (l *lab) startGuideNode(bin string) *cluster.Sidecar {
 	})
 }
 
-// countADBServers counts the private servers in the network namespace of the test.
-func countADBServers(t *testing.T) int {
+// countADBServers counts the private servers that have their sockets below home.
+func countADBServers(t *testing.T, home string) int {
 	t.Helper()
-	sockets, err := os.ReadFile("/proc/net/unix")
+	tables, err := filepath.Glob("/proc/[0-9]*/net/unix") // each job has a network of its own
 	require.NoError(t, err)
-	paths := regexp.MustCompile(`(?m)/\S+/adb$`).FindAllString(string(sockets), -1)
+	var paths []string
+	socketOfJob := regexp.MustCompile(`(?m)` + regexp.QuoteMeta(home) + `/\S+/adb$`)
+	for _, table := range tables {
+		paths = append(paths, socketOfJob.FindAllString(poll.ReadText(table), -1)...)
+	}
 	slices.Sort(paths)
 	return len(slices.Compact(paths))
 }
@@ -245,19 +250,19 @@ func TestTheADBRecipeShowsEachJobOnlyItsOwnPhone(t *testing.T) {
 	require.Equal(t, "P8-2", second.nextLine())
 	require.Equal(t, "P8-1", first.listPhones())
 	require.Equal(t, "P8-2", second.listPhones())
-	require.Equal(t, 2, countADBServers(t))
+	require.Equal(t, 2, countADBServers(t, l.Dir))
 
 	first.finish()
 	l.awaitStates("free held")
 	require.Equal(t, []string{"P8-1"}, l.readResets())
 	require.Equal(t, "P8-2", second.listPhones(), "the hook has neither added its phone nor ended this server")
-	require.Equal(t, 1, countADBServers(t))
+	require.Equal(t, 1, countADBServers(t, l.Dir))
 
 	second.sendLine("die") // so that its trap does not run
 	require.Error(t, second.cmd.Wait())
 	l.awaitStates("free free")
 	require.Equal(t, []string{"P8-1", "P8-2"}, l.readResets())
-	require.Zero(t, countADBServers(t))
+	require.Zero(t, countADBServers(t, l.Dir))
 	_, err := net.Dial("tcp", "127.0.0.1:5037")
 	require.Error(t, err, "nobody has started a shared server")
 }

@@ -121,7 +121,8 @@ exec %[3]s %[1]s "$@"
 `, exectest.CopyForAll(l.t, filepath.Join(l.Bin, name), 0o755), l.Dir, defaultpath.CommandLine(asNobody...)))
 	}
 	l.Bin = wrappers
-	l.Env = append(l.Env, "PATH="+wrappers+":"+os.Getenv("PATH"))
+	// The boards are tied to no node, and this user has no forgeyard-enter for the default fence.
+	l.Env = append(l.Env, "PATH="+wrappers+":"+os.Getenv("PATH"), "FORGEYARD_LOCK_ONLY=true")
 }
 
 // formatPrelude defines `send FILE TEXT`, which prints whether it could open the file.

@@ -46,7 +46,7 @@ func TestKeepAlive_SilenceEndsAHoldByPolicyAndArgument(t *testing.T) {
 	}
 	var holders []*program
 	for _, c := range cases {
-		holder := s.startHolder(node.Socket, arguments{"scope": c.scope, "keep_alive": c.keepAlive})
+		holder := s.startHolder(node.Socket, arguments{"scope": c.scope, "keep_alive": c.keepAlive, "holder": "controller:shop"})
 		holder.waitForLine("held")
 		holder.sendCommand("native")
 		holder.waitForLine("in-native")

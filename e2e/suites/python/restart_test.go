@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
@@ -25,7 +26,7 @@ func TestRestart_KeepsTheHoldsOfFrozenCallersUntilTheyGiveUp(t *testing.T) {
 		"without keep-alives": s.startHolder(node.Socket, arguments{"scope": shard + "-off", "keep_alive": false}),
 	}
 	replaced := s.startHolder(node.Socket, arguments{"scope": shard, "grace": true})
-	quitter := s.startHolder(node.Socket, arguments{"scope": prod + "-python"})
+	quitter := s.startHolder(node.Socket, arguments{"scope": prod + "-python", "holder": "controller:shop"})
 	freeze := func(holder *program) {
 		holder.waitForLine("held")
 		require.NoError(t, holder.Pause())
@@ -65,7 +66,7 @@ func holdInThisProcess(t *testing.T, socket, name string) (giveUp func()) {
 	require.NoError(t, err)
 	sidecar, err := client.Dial(socket)
 	require.NoError(t, err)
-	hold, err := sidecar.Acquire(t.Context(), s, client.NoKeepAlive())
+	hold, err := sidecar.Acquire(t.Context(), s, client.NoKeepAlive(), client.As(lease.HolderController, "shop"))
 	require.NoError(t, err)
 	return func() {
 		ended, cancel := context.WithCancel(t.Context())

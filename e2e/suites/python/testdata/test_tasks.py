@@ -56,12 +56,12 @@ def test_more_tasks_than_the_executor_has_threads_take_turns() -> None:
 def test_cancel_ends_a_wait_and_a_hold() -> None:
     async def main() -> None:
         holds: list[forgeyard.Hold] = []
-        holder = asyncio.create_task(hold_forever(PROD, holds))
+        holder = asyncio.create_task(hold_forever(SHARD, holds))
         await wait_until(lambda: holds)
         with pytest.raises(forgeyard.BusyError):
-            async with forgeyard.hold(PROD):
+            async with forgeyard.hold(SHARD):
                 pass
-        waiter = asyncio.create_task(hold_forever(PROD, holds))
+        waiter = asyncio.create_task(hold_forever(SHARD, holds))
         await wait_until(lambda: "waiting" in list_states())
         await cancel(waiter)
         await wait_until(lambda: list_states() == ["owned"])
@@ -73,7 +73,7 @@ def test_cancel_ends_a_wait_and_a_hold() -> None:
 
 def test_cancel_at_any_moment_leaves_nothing() -> None:
     async def work() -> None:
-        async with forgeyard.hold(PROD, wait=600):
+        async with forgeyard.hold(SHARD, wait=600):
             await asyncio.sleep(0.001)
 
     async def main() -> None:
@@ -87,7 +87,7 @@ def test_cancel_at_any_moment_leaves_nothing() -> None:
 
 
 def test_cancel_releases_a_grant_that_is_on_its_way(monkeypatch: pytest.MonkeyPatch) -> None:
-    """If the client only closed its connection, the sidecar would take it for dead, which blocks a device."""
+    """If the client only closed its connection, the sidecar would take it for dead, which blocks the scope."""
     is_granted = threading.Event()
     is_finishing = threading.Event()
     acquisitions = []
@@ -112,6 +112,8 @@ def test_cancel_releases_a_grant_that_is_on_its_way(monkeypatch: pytest.MonkeyPa
     asyncio.run(main())
     assert acquisitions[0]._releasing
     assert not list_states()
+    with forgeyard.hold(PROD, wait=600):
+        pass
 
 
 def test_loss_is_raised_unless_the_task_is_cancelled() -> None:
