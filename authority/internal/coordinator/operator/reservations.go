@@ -124,8 +124,8 @@ func (c *Coordinator) checkKnownScope(ctx context.Context, pattern string) error
 	if err != nil || len(records) > 0 {
 		return err
 	}
-	return &input.Error{Field: "on", Value: pattern, Problem: "no job has used this scope, and it is not listed, so nothing was frozen. " +
-		"Check the spelling with `forgeyard scopes`. If the scope is new, add --new"}
+	return &input.Error{Field: "on", Value: pattern, Problem: "no job has used this scope, and it is not listed, so a freeze would stop nothing. " +
+		"Check the spelling. If the scope is new, add --new"}
 }
 
 func (r ReservationRequest) toReservation(p access.Operator) (reservation.Reservation, error) {

@@ -287,8 +287,8 @@ func newLowerOrdinalCommand(a *cli.App) *cobra.Command {
 		Short: "Correct the highest ordinal (build number) of a scope",
 		Long: "After a run with --ordinal has started, runs with a lower ordinal are rejected as\n" +
 			"outdated. This command corrects a mistyped --ordinal, so that runs with smaller\n" +
-			"ordinals are accepted again. It takes back the start of every run so far, and lowers\n" +
-			"the highest success if that is above --to. The current holder keeps its lease, and\n" +
+			"ordinals are accepted again. The scope forgets which ordinals have started, and its\n" +
+			"highest success falls to --to if it is above that. The current holder keeps its lease, and\n" +
 			"its ordinal counts when it succeeds.",
 		Example: "  forgeyard lower-ordinal acme/environment:prod --from 20261217 --to 412 --reason 'the date instead of the build number'",
 		Args:    cobra.ExactArgs(1),
