@@ -1,6 +1,8 @@
 package confine_test
 
 import (
+	"fmt"
+	"os"
 	"slices"
 	"testing"
 
@@ -161,5 +163,22 @@ func TestDefaultFence_InnerRuns(t *testing.T) {
 	for _, in := range []setting{asRoot(), asUser()} {
 		job, log := m.runScript(t, slices.Concat(in.wrapper, m.runCommand()), script)
 		require.Regexp(t, `(?s)^shared\n.*192.0.2.10:80.*blocked a connection to api.*ECONNREFUSED`, job.output, "%s: %s", in.name, log)
+	}
+}
+
+// The job exits as soon as the machine has the first of its ports, 9000. The run is then opening the others.
+func TestDefaultFence_EndsWhileItOpensThePortsOfItsJob(t *testing.T) {
+	m := enterMachineWithoutProviders(t, nil)
+	if m == nil {
+		return
+	}
+	const script = `exec python3 -c 'import os, socket
+servers = [socket.create_server(("127.0.0.1", port)) for port in range(9000, 9900)]
+while "0100007F:2328" not in open(os.environ["MACHINE"]).read(): pass
+os._exit(0)'`
+	machine := fmt.Sprintf("MACHINE=/proc/%d/net/tcp", os.Getpid())
+	for range 5 {
+		job, log := m.runScript(t, slices.Concat([]string{machine, "timeout", "-s", "KILL", "120"}, m.runCommand()), script)
+		require.Zero(t, job.exitCode, log)
 	}
 }

@@ -55,9 +55,10 @@ func (in *inbound) mirrorListeners() {
 	n := in.network
 	timer := n.cfg.Clock.NewTimer(listenersPause)
 	defer timer.Stop()
-	for n.ctx.Err() == nil {
+	for hasEnded := false; !hasEnded; { // the last pass must begin after the end
 		select {
 		case <-n.ctx.Done():
+			hasEnded = true
 		case <-in.nudge:
 		case <-timer.C():
 			timer.Reset(listenersPause)
