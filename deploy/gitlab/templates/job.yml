@@ -91,10 +91,10 @@ spec:
         printf '%s\n' "${FORGEYARD_JOB_SCOPE:-}" | tr ' \t\r' '\n\n\n' | sed '/^$/d; s/^/--scope=/'
         printf '%s\n' "${FORGEYARD_JOB_ANY:-}" | sed '/^[[:space:]]*$/d; s/^/--any=/'
       }
-      forgeyard_print_bash_state() ( # without the exported variables, which the run passes on, and some of which it changes
+      forgeyard_print_bash_state() ( # without the exported strings, which the run passes on, and some of which it changes
         forgeyard_special='BASH(_.*|OPTS|PID)?|DIRSTACK|EPOCH(REALTIME|SECONDS)|E?UID|FUNCNAME|GROUPS|HISTCMD|LINENO|PIPESTATUS|PPID|S?RANDOM|SHELLOPTS|_'
         shopt -p # first, because a function can need extglob
-        compgen -v | grep -vxF "$(compgen -e)" | grep -vxE "$forgeyard_special|forgeyard_.*" | while IFS= read -r forgeyard_name; do
+        { compgen -v | grep -vxF "$(compgen -e)"; compgen -A arrayvar; } | sort -u | grep -vxE "$forgeyard_special|forgeyard_.*" | while IFS= read -r forgeyard_name; do
           declare -p "$forgeyard_name"
         done
         declare -f

@@ -106,7 +106,7 @@ var ownScripts = map[string]ownScript{
 		needsBash: true,
 		before: []string{
 			"shopt -s extglob expand_aliases",
-			"declare -A map=([a b]=1); list=(x 'y z'); readonly fixed=3",
+			"declare -A map=([a b]=1); export list=(x 'y z'); readonly fixed=3",
 			"show() { case $1 in +([0-9])) echo \"number $1\" ;; esac; }; tell() { echo told; }; export -f tell",
 			"alias say='echo said'",
 			"echo 'export LATER=wrong' >env.sh; export BASH_ENV=$PWD/env.sh LATER=right",
