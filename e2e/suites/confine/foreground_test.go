@@ -173,6 +173,7 @@ func listDockerRows() []row {
 		{name: "run of a missing program", script: `docker run ` + box + ` missing 2>&1 | grep -o 'not found'`, want: "not found"},
 		{name: "run -i", script: `seq 50000 | docker run --rm -i ` + box + ` cat | tail -n 1`, want: "^50000\n$"},
 		{name: "run -i that reads a part", script: `yes 2>/dev/null | docker run --rm -i ` + box + ` head -n 1 >/dev/null 2>&1; echo done`, want: "done"},
+		{name: "run whose reader leaves", script: `docker run --rm ` + box + ` sh -c 'echo a; sleep 0.3; echo b; sleep 0.3' 2>/dev/null | head -n 1`, want: "^a\n$"},
 		{name: "run -i that reads nothing", script: `seq 20000 | docker run --rm -i ` + box + ` true >/dev/null 2>&1; echo done`, want: "done"},
 		{name: "run -d", script: `id=$(docker run -d ` + box + ` sleep 3600); docker inspect -f '{{.State.Status}}' $id`, want: "running"},
 		{name: "exec", script: `docker exec app sh -c 'echo out; exit 3'`, want: "^out\n$"},

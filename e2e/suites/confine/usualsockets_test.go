@@ -234,6 +234,12 @@ func TestUsualSockets_OfDocker(t *testing.T) {
 		})
 	}
 
+	t.Run("a container that outlasts its client", func(t *testing.T) {
+		const script = `docker run --rm --network none box sh -c 'while echo ready; do sleep 0.1; done' 2>/dev/null | grep -q ready`
+		job, log := m.runScript(t, m.runCommand(), script)
+		require.Equal(t, 1, job.exitCode, log)
+		require.Regexp(t, `container \w{12} still ran without its client`, log)
+	})
 	t.Run("a listed user", func(t *testing.T) {
 		m.allowSudo()
 		job, log := m.runScript(t, slices.Concat(asUser().wrapper, m.runCommand()), "sudo docker exec app echo out")

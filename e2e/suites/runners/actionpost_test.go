@@ -84,15 +84,17 @@ func TestActionPost_FailsOnlyForWorkThatWouldHaveGoneOn(t *testing.T) {
 		message     string // empty for a success
 		isBlocked   bool
 	}{
-		"test-server":            {script: service},
-		"service":                {script: escapeRunner + service, message: "listened as a service, and that service is down"},
-		"service-in-a-container": {script: escapeRunner + service, workerFlags: []string{"--container"}},
-		"escaped-tunnel":         {script: escapeRunner + fmt.Sprintf(startListener, fmt.Sprint("127.0.0.1 ", newFixedPort()))},
-		"escaped-daemon":         {script: escapeRunner + "setsid " + fmt.Sprintf(startListener, fmt.Sprint("127.0.0.1 ", newFixedPort())), message: "service is down"},
-		"client":                 {script: startClient},
-		"escaped-client":         {script: escapeRunner + startClient, message: "had an open connection", isBlocked: true},
-		"client-of-a-failed-job": {script: startClient + "; exit 3", message: "they are ended now", isBlocked: true},
-		"server-of-a-failed-job": {script: service + "; send v41; exit 3", message: "they are ended now"},
+		"test-server":              {script: service},
+		"service":                  {script: escapeRunner + service, message: "was a service, and that service is down"},
+		"service-in-a-container":   {script: escapeRunner + service, workerFlags: []string{"--container"}},
+		"escaped-on-loopback":      {script: escapeRunner + fmt.Sprintf(startListener, "127.0.0.1 0"), message: "service is down"},
+		"escaped-worker":           {script: escapeRunner + "sleep 600 >/dev/null 2>&1 &", message: "service is down"},
+		"worker-without-variables": {script: "env -i sleep 600 >/dev/null 2>&1 &"},
+		"escaped-daemon":           {script: escapeRunner + "setsid " + fmt.Sprintf(startListener, fmt.Sprint("127.0.0.1 ", newFixedPort())), message: "service is down"},
+		"client":                   {script: startClient},
+		"escaped-client":           {script: escapeRunner + startClient, message: "had an open connection", isBlocked: true},
+		"client-of-a-failed-job":   {script: startClient + "; exit 3", message: "they are ended now", isBlocked: true},
+		"server-of-a-failed-job":   {script: service + "; send v41; exit 3", message: "they are ended now"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -5,8 +5,10 @@ package confine
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/netip"
 	"syscall"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/confine/control"
@@ -30,6 +32,33 @@ func (n *Network) Drain(ctx context.Context) *undelivered.Failure {
 	}
 	n.inbound.awaitResponses(ctx)
 	return cmp.Or(n.flushAddresses(ctx, func(netip.AddrPort) bool { return true }), lostDatagrams)
+}
+
+// containerGrace is how long a container in the foreground may outlast its client, as in `docker run ... | head -n 1`.
+const containerGrace = 5 * time.Second
+
+// AwaitContainers follows the Drain of a command that has succeeded. It says why the job has failed if a container
+// in the foreground still runs, because the release kills that. Otherwise it returns "".
+func (n *Network) AwaitContainers(ctx context.Context) string {
+	timer := n.cfg.Clock.NewTimer(containerGrace)
+	defer timer.Stop()
+	for _, call := range n.sockets.listCalls() {
+		if call.container.Load() == nil {
+			continue
+		}
+		select {
+		case <-call.ended.done:
+			continue
+		case <-ctx.Done():
+		case <-timer.C():
+		}
+		if id := call.container.Load(); id != nil {
+			return fmt.Sprintf("the job has failed, because container %.12s still ran without its client, and is killed now. "+
+				"Let the script read all output of `docker run`, or end the container with `docker kill`. Start a service with -d", *id)
+		}
+		timer.Reset(0) // the grace is over for the others too
+	}
+	return ""
 }
 
 // flushSockets waits for one signal of each connection to a unix socket.

@@ -305,7 +305,7 @@ func newLowerOrdinalCommand(a *cli.App) *cobra.Command {
 	}
 	cmd.Flags().Uint64Var(&r.From, "from", 0, "highest ordinal that has started or succeeded, as explain shows it (required)")
 	r.To = new(uint64)
-	cmd.Flags().Uint64Var(r.To, "to", 0, "correct highest ordinal; 0: none has succeeded (required)")
+	cmd.Flags().Uint64Var(r.To, "to", 0, "highest ordinal that has really succeeded; 0: none (required)")
 	cmd.Flags().StringVar(&r.Reason, "reason", "", "reason for the audit log (required)")
 	for _, name := range []string{"from", "to", "reason"} {
 		_ = cmd.MarkFlagRequired(name)

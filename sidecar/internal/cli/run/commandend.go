@@ -38,6 +38,8 @@ type commandEnd struct {
 type drainResult struct {
 	// undelivered says why a provider has not got all that the command has sent. It is empty if nothing is lost.
 	undelivered string
+	// leftContainer says that a container in the foreground has outlasted the command. It is empty if none has.
+	leftContainer string
 	// wasSignalled is true if a signal has come during that wait.
 	wasSignalled bool
 }

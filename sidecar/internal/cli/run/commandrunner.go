@@ -3,6 +3,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"slices"
@@ -201,12 +202,15 @@ func (r *commandRunner) watchCommand(g *supervise.Group) commandEnd {
 	isOutermost := !r.isNested // else a connection of the command may count only for a lease around this run
 	mayMissCancel := w.AbortTime > 0 && !r.flags.fence.isConfined()
 	w.AwaitLateAbort(func() bool { return isOutermost && !mayMissCancel && hasSentNothing(r.at.Client, r.hold) })
-	drained := r.drainNetwork()
+	ending := w.Ending(g.Code())
+	hasSucceeded := ending.Code == 0 && !ending.WasCancelled && ending.UnfinishedWork == ""
+	drained := r.drainNetwork(hasSucceeded)
+	ending.UnfinishedWork = cmp.Or(ending.UnfinishedWork, drained.leftContainer)
 	if r.app.Socket != r.outerSocket { // one sidecar tells all leases of the job itself
 		w.ReportCancelToOuterHolds(r.app, r.outerSocket)
 	}
 	return commandEnd{
-		Ending:         w.Ending(g.Code()),
+		Ending:         ending,
 		drainResult:    drained,
 		wasSudoRefused: toolwrap.WasSudoRefused(r.network.sshFolder),
 		portInUse:      r.network.describePortInUse(),
@@ -229,15 +233,22 @@ func (r *commandRunner) newWatcher() *wrap.Watcher {
 }
 
 // drainNetwork keeps the release from overtaking what a fenced command has sent.
-// The end of the hold and a signal end that wait.
-func (r *commandRunner) drainNetwork() (result drainResult) {
+// After a success it also waits for containers. The end of the hold and a signal end that wait.
+func (r *commandRunner) drainNetwork(hasSucceeded bool) (result drainResult) {
 	if r.network.own == nil {
 		return drainResult{}
 	}
 	ctx, cut := context.WithCancel(context.Background())
 	defer cut()
 	drained := make(chan *undelivered.Failure, 1)
-	go func() { drained <- r.network.own.Drain(ctx) }()
+	var leftContainer string // is set before drained gets its value
+	go func() {
+		failure := r.network.own.Drain(ctx)
+		if failure == nil && hasSucceeded {
+			leftContainer = r.network.own.AwaitContainers(ctx)
+		}
+		drained <- failure
+	}()
 	holdEnded := r.hold.Ended()
 	for {
 		select {
@@ -251,6 +262,7 @@ func (r *commandRunner) drainNetwork() (result drainResult) {
 				cut()
 			}()
 		case failure := <-drained:
+			result.leftContainer = leftContainer
 			if failure != nil {
 				result.undelivered = failure.Error()
 				cutDelivery(r.at.Client, r.hold.Key())

@@ -285,7 +285,7 @@ func (s *stepNetwork) drain(ctx context.Context) string {
 	if toolwrap.WasSudoRefused(n.sshFolder) {
 		return n.explainRefusedSudo()
 	}
-	return n.describePortInUse()
+	return cmp.Or(n.describePortInUse(), n.own.AwaitContainers(ctx))
 }
 
 func (s *stepNetwork) closeNetwork() {

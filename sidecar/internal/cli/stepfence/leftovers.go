@@ -50,6 +50,12 @@ func (c RunnerCleanup) wouldEnd(pid int) bool {
 	return c.TrackingID != "" && slices.Contains(observe.Environment(pid), TrackingVariable+"="+c.TrackingID)
 }
 
+// wasSpared reports whether a step has given a process another value of the variable, so that it outlasts the job.
+func (c RunnerCleanup) wasSpared(pid int) bool {
+	hasVariable := func(line string) bool { return strings.HasPrefix(line, TrackingVariable+"=") }
+	return c.TrackingID != "" && !c.wouldEnd(pid) && slices.ContainsFunc(observe.Environment(pid), hasVariable)
+}
+
 // endLeftovers judges them as a run does, but fails the job only for those that would have gone on.
 func (s *Server) endLeftovers(ctx context.Context, hasFailed bool) Ending {
 	rules := s.readRules()
@@ -62,7 +68,7 @@ func (s *Server) endLeftovers(ctx context.Context, hasFailed bool) Ending {
 		return ending
 	}
 	fence := leftover.Fence{HasOwnNetwork: true}
-	if report := rules.Inspect(s.selectSurvivors(pids), fence); report.HasUnfinishedWork() && !hasFailed {
+	if report := s.inspectSurvivors(rules, pids, fence); report.HasUnfinishedWork() && !hasFailed {
 		ending.Failure = describeUnfinishedWork(report)
 		hasFailed = true
 	}
@@ -79,6 +85,16 @@ func (s *Server) endLeftovers(ctx context.Context, hasFailed bool) Ending {
 	return ending
 }
 
+// inspectSurvivors needs no socket to know a service if a step has spared that from the runner.
+func (s *Server) inspectSurvivors(rules leftover.Rules, pids []int, fence leftover.Fence) leftover.Report {
+	report := rules.Inspect(s.selectSurvivors(pids), fence)
+	if !report.HasUnfinishedWork() && rules.Kind != leftover.Test {
+		spared := slices.DeleteFunc(slices.Clone(pids), func(pid int) bool { return !s.Cleanup.wasSpared(pid) })
+		report.Services = observe.FormatNames(spared)
+	}
+	return report
+}
+
 func (s *Server) selectSurvivors(pids []int) []int {
 	return slices.DeleteFunc(slices.Clone(pids), s.Cleanup.wouldEnd)
 }
@@ -86,7 +102,7 @@ func (s *Server) selectSurvivors(pids []int) []int {
 func describeUnfinishedWork(report leftover.Report) string {
 	sentences := []string{"the job has failed, because it left unfinished work that the runner would not have ended, and that cannot outlast its fenced network"}
 	if report.Services != "" {
-		sentences = append(sentences, report.Services+" listened as a service, and that service is down",
+		sentences = append(sentences, report.Services+" was a service, and that service is down",
 			"To keep a service, let systemd start it, or put --lock-only into the input flags. Let a step `kill` a test server")
 	}
 	if report.Clients != "" {
