@@ -235,16 +235,12 @@ func (p *pair) runsOnce(node *cluster.Sidecar) {
 	}
 }
 
-// isKilled: a killed run closes its scope. The command of the first release does not record what it has begun.
+// isKilled: a killed run closes its scope.
 func (p *pair) isKilled(node *cluster.Sidecar) {
 	p.t.Helper()
 	scope := "acme/release-channel:" + p.name + "-killed"
 	killed := p.startJob(node, scope, "echo started; read go")
 	killed.waitForLine("started")
 	require.NoError(p.t, killed.cmd.Process.Kill())
-	code := 0
-	if !p.command.isTooOld {
-		code = 118
-	}
-	p.startJob(node, scope, "true", "--wait", "1m").requireExit(code)
+	p.startJob(node, scope, "true", "--wait", "1m").requireExit(118)
 }

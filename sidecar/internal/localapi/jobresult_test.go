@@ -35,7 +35,7 @@ func TestRelease_WithACancelIsNoSuccess(t *testing.T) {
 		"ended_for": `"succeeded":true,"ended_for":"cancelled"`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			key := acquire(t, s, `{"scope":"acme/environment:prod","ordinal":7}`).HoldKey
+			key := acquire(t, s, `{"scope":"acme/environment:`+name+`","ordinal":7}`).HoldKey
 
 			post(t, s, "/v1/release", `{"hold_key":"`+key+`",`+fields+`}`)
 
@@ -74,7 +74,7 @@ func TestRelease_TakesTheExitCodeOfATimeoutForACancel(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	for code, want := range map[string]lease.Interruption{"124": lease.JobCancelled, "1": ""} {
-		key := acquire(t, s, `{"scope":"acme/environment:prod"}`).HoldKey
+		key := acquire(t, s, `{"scope":"acme/environment:exit-`+code+`"}`).HoldKey
 		post(t, s, "/v1/release", `{"hold_key":"`+key+`","result":"failed","exit_code":`+code+`}`)
 		released := <-s.Authority.Releases()
 		require.Equal(t, want, released.Result.Interruption, code)
