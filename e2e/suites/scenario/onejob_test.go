@@ -46,7 +46,7 @@ func nativeSidecar(p *pod) {
 	p.requireSuccess(p.startContainer("job"))
 	require.Equal(p.t, "done", p.plans.Plan("/plans/prod"))
 	p.requireSuccess(p.startContainer("job", "curl", "-fsS", "--unix-socket", "/run/forgeyard/sidecar.sock", "http://sidecar/v1/acquire",
-		"-d", `{"scope": "acme/environment:left", "detach": "3600s"}`))
+		"-d", `{"scope": "acme/environment:left", "detach": "3600s", "holder": {"kind": "controller", "id": "shop"}}`))
 	require.Contains(p.t, p.MustRun("concurrency", "leases"), p.name)
 	require.Contains(p.t, p.MustRun("concurrency", "nodes"), p.name)
 	require.NoError(p.t, sidecar.Signal(syscall.SIGTERM))

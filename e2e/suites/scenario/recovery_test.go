@@ -89,7 +89,12 @@ func (m *failoverBench) moveTo(next *pgtest.Server) {
 // acquireAndWrite acquires a scope, writes under it, and demands a token that nobody had.
 func (m *failoverBench) acquireAndWrite(s *cluster.Sidecar, scope string) *pb.HoldEvent {
 	m.t.Helper()
-	h, err := s.Local().Acquire(timeoutContext(m.t, time.Minute), &pb.HoldRequest{Scope: scope, Detach: durationpb.New(time.Hour), Wait: durationpb.New(50 * time.Second)})
+	h, err := s.Local().Acquire(timeoutContext(m.t, time.Minute), &pb.HoldRequest{
+		Scope:  scope,
+		Holder: &pb.Holder{Kind: "controller", Id: "plans"}, // the loss of a job's lease would block its scope
+		Detach: durationpb.New(time.Hour),
+		Wait:   durationpb.New(50 * time.Second),
+	})
 	require.NoError(m.t, err)
 	if m.tokens[scope] == nil {
 		m.tokens[scope] = map[uint64]bool{}
