@@ -21,7 +21,7 @@ func TestCommandsFindTheOwnerWhenTheirFirstSiteIsDown(t *testing.T) {
 			atWest := m.startScript("forgeyard run --wait 1m --scope " + prod + tellSocket)
 			once := m.startScript("forgeyard once --wait 1m --operation acme/publish --subject shop --key 1 -- echo published")
 			atEast := m.startScript("forgeyard run --wait 12s --scope " + globex + " -- true")
-			m.startScript("forgeyard concurrency freeze "+staging+" --until 1h --reason holiday").requireExit(0, left, "west.yaml says")
+			m.startScript("forgeyard concurrency freeze "+staging+" --new --until 1h --reason holiday").requireExit(0, left, "west.yaml says")
 			m.startScript("forgeyard concurrency reservations").requireExit(0, left, "its rows are missing", "holiday")
 			atWest.requireExit(0, left, "ran at "+m.west)
 			once.requireExit(0, left, "published")

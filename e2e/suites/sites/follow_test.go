@@ -123,7 +123,7 @@ func TestCommandsFollowToTheSiteThatOwnsTheScope(t *testing.T) {
 		m.startScript("forgeyard run --wait 1m --scope "+globex+" -- forgeyard once --operation acme/publish --subject shop --key 1 -- "+effect).requireExit(0, "asking its sidecar at "+m.west, "pushed")
 		m.startScript("forgeyard run --wait 2s --scope "+prod+" --scope "+globex+" -- true").requireExit(refused, "was asked already")
 		m.startScript("forgeyard run --wait 1m --site west --scope "+prod+tellSocket).requireExit(0, "ran at "+m.west)
-		m.startScript("forgeyard concurrency freeze "+staging+" --until 1h --reason holiday; forgeyard concurrency reservations --site west").requireExit(0, "west.yaml says", "holiday")
+		m.startScript("forgeyard concurrency freeze "+staging+" --new --until 1h --reason holiday; forgeyard concurrency reservations --site west").requireExit(0, "west.yaml says", "holiday")
 
 		c, err := client.Dial(m.east)
 		require.NoError(w, err)
