@@ -34,7 +34,7 @@ func TestTheUnitsWaitForReadinessAndNeedOnlyAShell(t *testing.T) {
 		text := readUnit(t, "forgeyard-"+name+".service")
 		require.Contains(t, text, "\nType=notify\n", name)
 		for _, program := range regexp.MustCompile(`(?m)^Exec\w+=(\S+)`).FindAllStringSubmatch(text, -1) {
-			require.Contains(t, []string{"/usr/bin/forgeyard-" + name, "/bin/sh"}, program[1])
+			require.Contains(t, []string{"/usr/bin/forgeyard-" + name, "/bin/sh", "+/bin/sh"}, program[1])
 		}
 	}
 }
