@@ -32,6 +32,7 @@ const idLength = 26
 // pair is an authority, a sidecar and a command, of which one at least is new.
 type pair struct {
 	user
+	sidecar  version
 	nodes    *fixture.Stack
 	name     string
 	provider *provider.Provider
@@ -66,6 +67,7 @@ func testEveryPairOfVersionsTellsTheWholeStory(t *testing.T, from release) {
 						p := &pair{
 							user:     user{t: t, command: command, authority: a},
 							provider: provider.New(),
+							sidecar:  sidecar,
 							nodes:    sidecar.newStack(t, dir, a),
 							name:     sidecar.name + "-" + command.name,
 						}
@@ -235,12 +237,16 @@ func (p *pair) runsOnce(node *cluster.Sidecar) {
 	}
 }
 
-// isKilled: a killed run closes its scope.
+// isKilled: a killed run closes its scope, unless both the command and the sidecar are of the first release.
 func (p *pair) isKilled(node *cluster.Sidecar) {
 	p.t.Helper()
 	scope := "acme/release-channel:" + p.name + "-killed"
 	killed := p.startJob(node, scope, "echo started; read go")
 	killed.waitForLine("started")
 	require.NoError(p.t, killed.cmd.Process.Kill())
-	p.startJob(node, scope, "true", "--wait", "1m").requireExit(118)
+	code := 118
+	if p.command.isTooOld && p.sidecar.isTooOld {
+		code = 0
+	}
+	p.startJob(node, scope, "true", "--wait", "1m").requireExit(code)
 }
