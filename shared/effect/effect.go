@@ -86,6 +86,9 @@ type Effect struct {
 	// WriteLeftAt is when the client of a raw connection has left an HTTP write without a response. The client
 	// may have died with its job, and the sidecar can learn that later. It never leaves the journal.
 	WriteLeftAt time.Time `json:"write_left_at,omitzero"`
+	// IsSharedIntent marks a record that stands for the raw connections to one address whose own intents may not be on
+	// disk. It never leaves the journal. Data 0.9: that release takes an open one for an open connection.
+	IsSharedIntent bool `json:"shared_intent,omitempty"`
 	// CopyOf is the effect of the same call under another lease of the job. What a retry or a probe finds out
 	// about that one settles this one too.
 	CopyOf string `json:"copy_of,omitempty"`

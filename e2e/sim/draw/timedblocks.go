@@ -176,6 +176,29 @@ func (a *generator) interruptProgram() {
 	a.addInterruptedJobAndWaiter(program, start, s.Name, "q")
 }
 
+// cutQuickConnections draws a controller whose connections share a sync, and a fault of its machine among them. Only
+// its journal can block its scope.
+func (a *generator) cutQuickConnections() {
+	s := a.drawDefaultScope("environment:uploads")
+	start := a.begin + a.UpTo(a.busy-a.begin)
+	uploader := a.extraJob(start, s.Name)
+	uploader.Job += "u"
+	uploader.Command = false
+	uploader.Controller = true
+	uploader.Raw = true
+	uploader.Calls = 20
+	uploader.Each = a.UpTo(100 * time.Millisecond)
+	uploader.Rest = 0
+	a.addJob(uploader)
+	a.addLine(min(start+a.UpTo(time.Second), a.busy), oneOf[story.Verb](a,
+		story.Crash{Node: uploader.On, For: time.Second, LosesData: a.OneIn(2)},
+		story.PowerCut{Node: uploader.On, For: a.drawDuration()},
+	))
+	next := a.extraJob(start+time.Second, s.Name)
+	next.Job += "v"
+	a.addJob(next)
+}
+
 // nameControllers lets half of the programs name the kind controller.
 func (a *generator) nameControllers() {
 	for i, line := range a.lines {

@@ -46,6 +46,15 @@ func (g *Grant) BeganRemoteWork(effect string) {
 	g.remote.effects = append(g.remote.effects, effect)
 }
 
+// NoteLostRecord notes that the disk has lost the intent of a raw connection. The shared intent names its address, so
+// a check of that one is a check of the connection. Without that evidence the connection stays unchecked.
+func (g *Grant) NoteLostRecord(connection, sharedIntent string) {
+	if i := slices.Index(g.ledger.traces, trace{under: g, effect: connection}); i >= 0 {
+		g.ledger.traces[i].effect = sharedIntent
+		g.remote.effects = append(g.remote.effects, sharedIntent)
+	}
+}
+
 // noteStop notes the first report of the node that nothing runs under g any more.
 func (g *Grant) noteStop() {
 	if g.lease.Accounted && g.remote.stoppedAt == 0 {

@@ -68,9 +68,10 @@ func (p *process) forwardCall(j *Job, key ownership.Key) {
 	}
 	if j.plan.Raw {
 		intent.Key = ""
+		intent.Stream = true
 		intent.UnknownCause = effect.CauseConnection
 	}
-	p.journal.recordIntent(intent, c.send)
+	p.journal.recordIntent(intent, c)
 }
 
 // wakeWaitingCalls follows each change of the gate. A call whose job has exited is dropped.

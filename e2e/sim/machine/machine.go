@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/journal/sharedintent"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -37,6 +38,7 @@ type Machine struct {
 	pauses       []machinePause // of this boot
 	hardwareGain time.Duration  // of the hardware clock over boottime
 	disk         disk
+	notedLogEnd  sharedintent.LogEnd // of the journal, in memory
 	network      network
 	hooks        hookFault
 	process      *process // the last one
@@ -311,6 +313,8 @@ func (m *Machine) injectHostFault(verb story.Verb) {
 	case story.PowerCut:
 		m.powerOff()
 		m.disk.cache = m.disk.synced.Clone()
+		m.loseUnsyncedData()
+		m.notedLogEnd = sharedintent.LogEnd{}
 		m.agenda.After(v.For, m.boot)
 	case story.Sleep:
 		m.sleep(v.For)
@@ -374,6 +378,7 @@ func (m *Machine) wipeFile(cacheFile bool) {
 	}
 	m.judge.Wiped(m.settings.Name, judge.Journal)
 	m.disk.journal = journalFile{id: m.newName()}
+	m.disk.unsyncedJournal = nil
 }
 
 func (m *Machine) powerOff() {
@@ -409,6 +414,7 @@ func (m *Machine) Clone(v story.Clone) *Machine {
 	twin := newMachine(m.name+"'", m.settings, m.Site, m.notes)
 	twin.disk.synced = m.disk.cache.Clone()
 	twin.disk.cache, twin.disk.journal.entries = m.disk.cache.Clone(), slices.Clone(m.disk.journal.entries)
+	twin.disk.journal.sharedIntents = slices.Clone(m.disk.journal.sharedIntents)
 	if v.Beside {
 		twin.kernel = m.agenda.NewActor()
 		twin.bootID = m.bootID

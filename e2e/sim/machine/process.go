@@ -154,6 +154,9 @@ func (p *process) exit(pause time.Duration) {
 	}
 	p.notes.Say("the sidecar of %s ends", p.name)
 	p.Die()
+	if p.plannedCrash.LosesData {
+		p.loseUnsyncedData()
+	}
 	p.uplink.disconnect()
 	for _, c := range p.calls {
 		c.job.actor.After(0, c.job.pauseAfterCall)
@@ -193,6 +196,7 @@ func (p *process) stop(pause time.Duration) {
 
 func (p *process) finishWrites(last node.Write) {
 	p.writeCache(last, nil)
+	p.journal.forgetSharedIntents(p.journal.sharing.EndAll())
 	p.journal.store()
 	for _, w := range p.cache.queue {
 		w.apply()

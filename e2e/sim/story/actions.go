@@ -58,6 +58,8 @@ const (
 	GatedResumed     = "gated hold resumed"
 	CallWaited       = "call waited"
 	ResponseKept     = "response kept"
+	SyncShared       = "sync shared"
+	ConnectionsLost  = "shared intent unknown"
 	ReleaseWaited    = "release waited"
 	ProcessSurvived  = "process survived"
 	SurvivorReported = "survivor reported"
@@ -110,7 +112,7 @@ func Actions() []string {
 		GatedResumed, CallWaited, ResponseKept, ReleaseWaited, SilenceEndedHold, SharedTogether, ModeChanged, PermitEnded, RemoteEndReported,
 		SharedSet, SharedBesideKeep, SetParkedByKeep,
 		ResetWasDue, ResetRetried, TimeReopened, InterruptionTimed, InterruptionChecked, LostRunnerTimed,
-		IdleJobInterrupted, SidecarBypassed, OlderSidecarRan,
+		IdleJobInterrupted, SidecarBypassed, OlderSidecarRan, SyncShared, ConnectionsLost,
 		CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)
 }

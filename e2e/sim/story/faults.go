@@ -37,6 +37,8 @@ type (
 		Node   string
 		For    time.Duration
 		Writes int // it dies after so many more writes to its disk or its connection
+		// LosesData lets the journal lose what was not synced, as after a failed sync. The machine does not boot again.
+		LosesData bool
 	}
 	// Restart stops the sidecar in order, and starts a new one later.
 	Restart struct {

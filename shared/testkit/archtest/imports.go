@@ -117,7 +117,8 @@ func checkNoHarnessInProductCode(t *Tree) []string {
 func purePackages() []string {
 	return []string{
 		"shared/scope", "shared/epoch", "shared/rules/domain", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/rules/reservation",
-		"shared/rules/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/egress/route", "authority/internal/engine/decide", "authority/internal/engine/storeclock",
+		"shared/rules/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/journal/sharedintent",
+		"sidecar/internal/egress/route", "authority/internal/engine/decide", "authority/internal/engine/storeclock",
 		"shared/rules/nodehealth", "sidecar/internal/cli/workflowgroup", "shared/idempotency", "shared/text/safetext", "authority/store/restorecheck",
 		"shared/text/timetext", "shared/text/usertext", "shared/rules/refusal", "authority/internal/monitor/audit/chain",
 		"authority/internal/engine/recovery", "authority/internal/engine/restriction", "shared/device", "authority/internal/fleet/inventory",

@@ -37,6 +37,7 @@ func unsentFields() map[string]string {
 		".Left.Repeats.":                   "only the journal reads it",
 		".Left.CopyOf.":                    "only the journal reads it",
 		".Left.OnlyReads.":                 "only the journal reads it",
+		".Left.IsSharedIntent.":            "only the journal reads it",
 		".Left.SentNoWrite.":               "only the journal reads it",
 		".Left.WriteLeftAt.":               "only the journal reads it",
 		".Left.JudgedBy.":                  "only the journal reads it",

@@ -202,7 +202,7 @@ func JournalOnly() Reasons {
 	return WithReason("only the journal of its sidecar decides by it",
 		"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats", "Effect.Incomplete", "Effect.CopyOf",
 		"Effect.OnlyReads", "Effect.SentNoWrite", "Effect.JudgedBy", "Effect.SavedProbe", "Effect.WriteLeftAt",
-		"Effect.Container", "Effect.EngineSocket", "Effect.Steps")
+		"Effect.Container", "Effect.EngineSocket", "Effect.Steps", "Effect.IsSharedIntent")
 }
 
 func (b bench) describeWaiters() storedRecord[waitqueue.Waiter] {
