@@ -30,9 +30,10 @@ func (s *Sidecar) openCacheAndJournal() error {
 		s.log.Error("cache was damaged: set aside, starting with nothing", zap.String("file", damage.SetAside), zap.Error(damage.Cause))
 	}
 	s.journal, err = journal.Open(journal.Config{
-		Path:  filepath.Join(s.cfg.DataDir, "journal.db"),
-		Clock: s.env.EffectClock,
-		Log:   s.log,
+		Path:      filepath.Join(s.cfg.DataDir, "journal.db"),
+		MemoryDir: s.findMemoryDir(),
+		Clock:     s.env.EffectClock,
+		Log:       s.log,
 	})
 	if err != nil {
 		return err
@@ -49,6 +50,20 @@ func (s *Sidecar) openCacheAndJournal() error {
 		s.log.Warn("the previous process has not stopped cleanly", zap.String("cause", string(s.restartCause)))
 	}
 	return nil
+}
+
+// findMemoryDir returns a folder that no fault of a disk can reach, or "".
+func (s *Sidecar) findMemoryDir() string {
+	const (
+		dir   = "/dev/shm"
+		tmpfs = 0x01021994 // statfs(2)
+	)
+	var fs unix.Statfs_t
+	if unix.Statfs(dir, &fs) != nil || fs.Type != tmpfs || unix.Access(dir, unix.W_OK) != nil {
+		s.log.Info("each connection of a job waits for a sync of the disk, because " + dir + " is no writable tmpfs")
+		return ""
+	}
+	return dir
 }
 
 func (s *Sidecar) readLastRun() (lastrun.Facts, error) {

@@ -46,6 +46,7 @@ func TestPrograms_HaveDistinctNames(t *testing.T) {
 func everyMutant() []mutant {
 	return slices.Concat(
 		all(), core(), featureGuards(), graceGuards(), restartGuards(), gatedGuards(), keepAliveGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(), stopRules(),
+		sharedIntentGuards(),
 		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
 		timedBlockGuards(), interruptionGuards(), renewalGuards(), stepStopGuards(), sharedGuards(), remoteGuards(),
 		sharedKeepGuards(),

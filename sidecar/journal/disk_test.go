@@ -41,6 +41,33 @@ func TestI4_AnIntentSurvivesAPowerLoss(t *testing.T) {
 	require.Equal(t, map[string]effect.State{"01": effect.Succeeded, "02": effect.Unknown}, states(again.List(journal.Filter{})))
 }
 
+// In the same boot the note in memory is still there, and the disk has lost what it names.
+func TestI4_ASharedIntentSurvivesAPowerLoss(t *testing.T) {
+	t.Parallel()
+	for _, boot := range []string{"same boot", "new boot"} {
+		t.Run(boot, func(t *testing.T) {
+			t.Parallel()
+			d := disktest.New(t)
+			s := startSharing(t, filepath.Join(d.Root, "journal.db"))
+			s.connect("synced")
+			s.Settle("synced", effect.Succeeded, "", 0)
+			require.NoError(t, s.Flush(t.Context()))
+			s.connect("lost")
+
+			s.kill()
+			d.LosePower()
+			if boot == "new boot" {
+				s.cfg.MemoryDir = t.TempDir()
+			}
+			again := open(t, s.cfg)
+			require.Equal(t, s.ID(), again.ID())
+			_, isKept := again.Get("lost")
+			require.False(t, isKept, "the disk must lose something for this test")
+			requireOneLostConnection(t, again)
+		})
+	}
+}
+
 // The log has room when the store has none. What it has stays through a restart on the full disk.
 func TestAJournalStartsOnAFullDiskWithALog(t *testing.T) {
 	t.Parallel()

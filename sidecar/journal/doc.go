@@ -10,10 +10,16 @@
 // next intent, or after 200 ms. A power loss before that leaves the effect Unknown, because its
 // intent has no outcome. Its key stays taken.
 //
+// The raw connections of a lease to one address share a sync (package sharedintent). Meanwhile a file in
+// Config.MemoryDir says how far the log has got. That is the proof for the next process that the log is whole.
+//
 // # Guarantees
 //
 //   - Begin returns after its intent is on disk (TestI4_AnIntentSurvivesAPowerLoss,
-//     TestI11_AKillAtAnyCommitLosesNothingThatWasDurable).
+//     TestI11_AKillAtAnyCommitLosesNothingThatWasDurable). For a raw connection that may be a shared intent, which
+//     becomes unknown if the disk loses any of its connections (TestI4_ASharedIntentSurvivesAPowerLoss,
+//     TestI4_ASharedIntentCountsWithoutAProof). After a kill alone, exactly the open connections are unknown
+//     (TestBegin_ConnectionsShareASync).
 //   - An outcome survives the end of the process when AppendOutcomes has returned, which does not
 //     wait for a commit that runs (TestI11_AnAppendedOutcomeSurvivesAKill,
 //     TestAnOutcomeIsAppendedDuringACommit).

@@ -43,6 +43,7 @@ func putLogPosition(tx *bbolt.Tx, p wal.Position) error {
 type logContents struct {
 	inUse  bool
 	writes []*write
+	end    wal.Position
 	damage error // nil if these are all
 }
 
@@ -62,6 +63,7 @@ func readLog(tx *bbolt.Tx, path string) (u logContents, err error) {
 		return u, err
 	}
 	u.damage = err
+	u.end = from.After(records)
 	for _, record := range records {
 		w, ok := decodeRecord(record)
 		if !ok {

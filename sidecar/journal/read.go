@@ -132,7 +132,7 @@ func (j *Journal) listFromStore(f Filter, live map[string]bool) (out []effect.Ef
 			return out
 		}
 		for _, e := range found {
-			if !live[e.ID] && f.matches(e) {
+			if !live[e.ID] && !e.IsSharedIntent && f.matches(e) {
 				out = append(out, e)
 			}
 		}

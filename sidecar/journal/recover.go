@@ -48,10 +48,12 @@ func (j *Journal) recoverFromRestart(k recoveredState) (err error) {
 			return fmt.Errorf("set aside damaged file: %w", errors.Join(err, j.damage.Cause))
 		}
 	}
-	if err := j.rebuildIndex(k); err != nil {
+	j.endNote = newEndNote(j.cfg.MemoryDir, j.id)
+	sharedIntents, err := j.rebuildIndex(k)
+	if err != nil {
 		return err
 	}
-	var writes []*write
+	writes := j.recoverSharedIntents(sharedIntents, k.log)
 	for _, e := range j.index.listOpenEffects() {
 		e = j.endInterruptedEffect(e)
 		j.interrupted = append(j.interrupted, e)
@@ -103,17 +105,28 @@ func findCauseAfterRestart(cause effect.UnknownCause) effect.UnknownCause {
 }
 
 // rebuildIndex rebuilds the in-memory state of the previous process, from the store and then from the log.
-func (j *Journal) rebuildIndex(k recoveredState) error {
+// It returns the open shared intents by their ids.
+func (j *Journal) rebuildIndex(k recoveredState) (sharedIntents map[string]effect.Effect, _ error) {
+	sharedIntents = map[string]effect.Effect{}
+	restore := func(e effect.Effect, writes int) {
+		delete(sharedIntents, e.ID)
+		switch {
+		case !e.IsSharedIntent:
+			j.index.put(e).writes += writes
+		case e.Open():
+			sharedIntents[e.ID] = e
+		}
+	}
 	j.backlog, j.inUse = k.log.writes, k.log.inUse
 	j.index.written.hasWritten = k.written
 	j.index.written.isStoreComplete = j.store.tally.HasAllWritten
 	for _, e := range k.unsettled {
-		j.index.put(e)
+		restore(e, 0)
 	}
 	for _, w := range k.log.writes {
 		switch w.mark {
 		case unmarked:
-			j.index.put(w.effect).writes++
+			restore(w.effect, 1)
 		case markReported:
 			k.reported[w.effect.ID] = struct{}{}
 		case markAcked:
@@ -125,7 +138,7 @@ func (j *Journal) rebuildIndex(k recoveredState) error {
 			j.staleReported = append(j.staleReported, e)
 		}
 	}
-	return j.Err()
+	return sharedIntents, j.Err()
 }
 
 // setAsideStoreAndLog makes room for a new store. The log has no meaning without the old one.

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -190,11 +191,6 @@ func (j *Journal) Left(lease string, limit int) []effect.Effect {
 	return out
 }
 
-func sortedKeys(set map[string]struct{}) []string {
-	out := make([]string, 0, len(set))
-	for id := range set {
-		out = append(out, id)
-	}
-	slices.Sort(out)
-	return out
+func sortedKeys[V any](byID map[string]V) []string {
+	return slices.Sorted(maps.Keys(byID))
 }

@@ -93,6 +93,8 @@ func applyWrites(tx *bbolt.Tx, t *tally, writes []*write) (err error) {
 			err = told.Put([]byte(w.effect.ID), presentValue[:])
 		case w.mark == markAcked:
 			err = told.Delete([]byte(w.effect.ID))
+		case w.effect.IsSharedIntent && !w.effect.Open():
+			err = tx.Bucket([]byte(bucketEffects)).Delete([]byte(w.effect.ID))
 		case isSettled(w.effect.State) || latest[w.effect.ID] == w:
 			err = putEffect(tx, t, w.effect, w.record[1:])
 		}

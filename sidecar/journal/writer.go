@@ -20,8 +20,9 @@ const (
 
 // writer is the state of the goroutine that commits. AppendOutcomes only appends to its log.
 type writer struct {
-	logMu   sync.Mutex      // guards log and backlog, but is not held during a sync. Lock it before mu
-	log     *wal.Log        // nil until a record needs it
+	logMu   sync.Mutex // guards log, endNote and backlog, but is not held during a sync. Lock it before mu
+	log     *wal.Log   // nil until a record needs it
+	endNote endNote
 	inUse   bool            // the store has a position in the log
 	backlog []*write        // in the log, and neither in the store nor on the way there
 	moving  chan moveResult // nil unless a move runs
@@ -39,15 +40,18 @@ func (j *Journal) runWriteLoop() {
 		case <-tick.C():
 			tick.Reset(j.cfg.FlushEvery)
 			due = true
+			j.endSharedIntents(j.sharing.EndUnused)
 		case m := <-j.moving:
 			j.logMu.Lock()
 			_ = j.finishLogMove(m) // the mover has ended admission
 			j.logMu.Unlock()
 			continue
 		case <-j.stop:
+			j.endSharedIntents(j.sharing.EndAll)
 			j.writePending(true)
 			j.logMu.Lock()
 			_ = j.closeLog() // after a failure; the next start replays the log
+			j.endNote.remove()
 			j.logMu.Unlock()
 			return
 		}
@@ -86,6 +90,9 @@ func (j *Journal) writePending(last bool) {
 	case err != nil:
 		j.markFailed(err)
 		err = fmt.Errorf("%w: %w", ErrFailed, err)
+	}
+	if err == nil {
+		j.updateEndNote()
 	}
 	for _, w := range batch {
 		if w.done != nil {

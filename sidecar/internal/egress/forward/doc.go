@@ -6,8 +6,8 @@
 //
 // # Guarantees
 //
-//   - The sidecar dials the provider only when the intent is durable and the scope is
-//     held (TestI4_TheIntentIsDurableBeforeTheDial,
+//   - The sidecar dials the provider only when the intent is durable, or one that several connections to that
+//     address share, and the scope is held (TestI4_TheIntentIsDurableBeforeTheDial,
 //     TestAConnectionIsRefusedWhileNotOwned), and only for the user who holds it
 //     (TestOnlyTheHoldersUserConnects). The plain TCP port of a device also serves a local caller that has closed
 //     (TestDevice_GetsTheCommandsOfCallersThatCloseAtOnce), unless that has waited through an outage

@@ -29,6 +29,21 @@ type Position struct {
 	offset  uint64 // bytes before this place, over all rounds of the ring
 }
 
+// Run names the log of p.
+func (p Position) Run() uint64 { return p.run }
+
+// Records returns how many records the log has before p.
+func (p Position) Records() uint64 { return p.records }
+
+// After returns the Position behind records that follow p.
+func (p Position) After(records [][]byte) Position {
+	for _, r := range records {
+		p.records++
+		p.offset += uint64(Overhead + len(r))
+	}
+	return p
+}
+
 // Bytes returns p for ParsePosition.
 func (p Position) Bytes() []byte {
 	text := binary.BigEndian.AppendUint64(nil, p.run)

@@ -21,12 +21,8 @@ func Resume(path string, from Position) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("resume log: %w", err)
 	}
-	l := &Log{file: osFile{f}, filled: uint64(max(len(text), pageBytes) - pageBytes), start: from, end: from}
+	l := &Log{file: osFile{f}, filled: uint64(max(len(text), pageBytes) - pageBytes), start: from, end: from.After(records)}
 	l.header, _ = parseHeader(text) // the replay has checked it
-	for _, r := range records {
-		l.end.records++
-		l.end.offset += uint64(Overhead + len(r))
-	}
 	if err := l.eraseFreeSpace(); err != nil {
 		return nil, fmt.Errorf("resume log: %w", errors.Join(err, f.Close()))
 	}
