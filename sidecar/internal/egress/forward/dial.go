@@ -11,12 +11,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/transport/lookup"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
+	"github.com/forgeyard/concurrency/sidecar/internal/kernelroute"
 )
 
 const dialTimeout = 10 * time.Second
@@ -135,7 +135,7 @@ func isOfThisMachine(ip netip.Addr) (bool, error) {
 	if ip.IsLoopback() {
 		return true, nil
 	}
-	routes, err := netlink.RouteGet(ip.AsSlice())
+	routes, err := kernelroute.Find(ip)
 	hasNoRoute := slices.ContainsFunc([]error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL, unix.EOPNOTSUPP},
 		func(code error) bool { return errors.Is(err, code) })
 	if err != nil && !hasNoRoute {
