@@ -21,11 +21,19 @@ import (
 // This file lists the sockets of the job with sock_diag(7). /proc/net/tcp would walk all connections of the
 // machine.
 
+// The older request, inet_diag_req, lists both families at once. It exists only for TCP.
+const (
+	diagGetTCPSockets   = 18 // TCPDIAG_GETSOCK
+	diagTCPRequestLen   = 60
+	diagTCPStatesOffset = 52
+)
+
 // The layout of inet_diag_req_v2 and of inet_diag_msg.
 const (
 	diagRequestLen    = 56
 	diagStatesOffset  = 4
 	diagMessageLen    = 72
+	diagFamilyOffset  = 0
 	diagStateOffset   = 1
 	diagPortOffset    = 4
 	diagAddressOffset = 8
@@ -84,39 +92,40 @@ func (d *diagSocket) findOwner(f flow) (owner jobnet.SocketOwner, isFound bool) 
 }
 
 func (d *diagSocket) listListeners() ([]jobListener, error) {
-	found, err := d.listSockets(unix.IPPROTO_TCP, unix.BPF_TCP_LISTEN)
+	found, err := d.listTCPSockets(unix.BPF_TCP_LISTEN)
 	return found, noteModule("tcp_diag", err)
 }
 
-func (d *diagSocket) listDatagramSockets() ([]jobListener, error) {
-	found, err := d.listSockets(unix.IPPROTO_UDP, unix.BPF_TCP_CLOSE, unix.BPF_TCP_ESTABLISHED)
-	return found, noteModule("udp_diag", err)
+func (d *diagSocket) listTCPSockets(state int) ([]jobListener, error) {
+	body := make([]byte, diagTCPRequestLen)
+	binary.NativeEndian.PutUint32(body[diagTCPStatesOffset:], 1<<state)
+	return d.dumpSockets(diagGetTCPSockets, body)
 }
 
-func (d *diagSocket) listSockets(protocol byte, states ...int) ([]jobListener, error) {
+func (d *diagSocket) listDatagramSockets() ([]jobListener, error) {
+	found, err := d.listUDPSockets(unix.AF_INET)
+	if err != nil {
+		return nil, noteModule("udp_diag", err)
+	}
+	ofIPv6, _ := d.listUDPSockets(unix.AF_INET6) // the kernel may lack IPv6
+	return append(found, ofIPv6...), nil
+}
+
+func (d *diagSocket) listUDPSockets(family byte) ([]jobListener, error) {
+	body := make([]byte, diagRequestLen)
+	body[0] = family
+	body[1] = unix.IPPROTO_UDP
+	binary.NativeEndian.PutUint32(body[diagStatesOffset:], 1<<unix.BPF_TCP_CLOSE|1<<unix.BPF_TCP_ESTABLISHED)
+	return d.dumpSockets(unix.SOCK_DIAG_BY_FAMILY, body)
+}
+
+func (d *diagSocket) dumpSockets(messageType uint16, body []byte) (found []jobListener, _ error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.file == nil {
 		return nil, nil
 	}
-	var wanted uint32
-	for _, state := range states {
-		wanted |= 1 << state
-	}
-	found, err := d.listFamily(unix.AF_INET, protocol, wanted)
-	if err != nil {
-		return nil, err
-	}
-	ofIPv6, _ := d.listFamily(unix.AF_INET6, protocol, wanted) // the kernel may lack IPv6
-	return append(found, ofIPv6...), nil
-}
-
-func (d *diagSocket) listFamily(family, protocol byte, states uint32) (found []jobListener, _ error) {
-	body := make([]byte, diagRequestLen)
-	body[0] = family
-	body[1] = protocol
-	binary.NativeEndian.PutUint32(body[diagStatesOffset:], states)
-	request := nl.NewNetlinkRequest(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
+	request := nl.NewNetlinkRequest(int(messageType), unix.NLM_F_DUMP)
 	request.AddRawData(body)
 	if _, err := d.file.Write(request.Serialize()); err != nil {
 		return nil, err
@@ -127,10 +136,10 @@ func (d *diagSocket) listFamily(family, protocol byte, states uint32) (found []j
 			return nil, err
 		}
 		for _, m := range messages {
-			if m.Header.Type != unix.SOCK_DIAG_BY_FAMILY {
+			if m.Header.Type != messageType {
 				return found, parseEndOfDump(m.Data)
 			}
-			found = append(found, parseListener(family, m.Data))
+			found = append(found, parseListener(m.Data))
 		}
 	}
 }
@@ -158,9 +167,9 @@ func parseEndOfDump(data []byte) error {
 	return unix.Errno(-code)
 }
 
-func parseListener(family byte, message []byte) jobListener {
+func parseListener(message []byte) jobListener {
 	address := netip.AddrFrom16([16]byte(message[diagAddressOffset:])).Unmap()
-	if family == unix.AF_INET {
+	if message[diagFamilyOffset] == unix.AF_INET {
 		address = netip.AddrFrom4([4]byte(message[diagAddressOffset:]))
 	}
 	l := jobListener{at: netip.AddrPortFrom(address, binary.BigEndian.Uint16(message[diagPortOffset:])), network: "tcp"}

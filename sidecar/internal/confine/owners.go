@@ -28,7 +28,7 @@ func (d *diagSocket) findConnectionOwner(f flow) (uid int) {
 	if owner, isFound := d.findOwner(f); isFound {
 		return int(owner.UID)
 	}
-	sockets, _ := d.listSockets(unix.IPPROTO_TCP, unix.BPF_TCP_SYN_SENT) // it may be bound to an interface
+	sockets, _ := d.listTCPSockets(unix.BPF_TCP_SYN_SENT) // it may be bound to an interface
 	return findOwnerOfPort(sockets, f.from.Port())
 }
 
