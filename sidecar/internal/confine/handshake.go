@@ -136,10 +136,14 @@ var (
 	errNoGateway       = errors.New("the job has no gateway")
 )
 
+// socketsAtOnce saves most connections the round trip to the supervisor.
+const socketsAtOnce = 8
+
 // socketSource asks the job's supervisor for TCP sockets of one namespace. Package runsupervisor has the protocol.
 type socketSource struct {
 	mu         sync.Mutex // held from a request to its response
 	supervisor control.Conn
+	spare      map[int][]*os.File // by family; they were never used
 }
 
 // setSupervisor takes over the file. The end of ctx ends the wait for a supervisor that is paused.
@@ -149,16 +153,58 @@ func (s *socketSource) setSupervisor(ctx context.Context, file *os.File) error {
 		return err
 	}
 	s.supervisor.UnixConn = c
-	context.AfterFunc(ctx, func() { c.Close() })
+	s.spare = map[int][]*os.File{}
+	context.AfterFunc(ctx, s.close)
 	return nil
 }
 
-func (s *socketSource) newSocket(family int) (*os.File, error) {
-	errno, socket, err := s.sendRequest(string(rune(family)))
-	if err == nil && socket == nil {
-		return nil, fmt.Errorf("make a socket: %w", cmp.Or(errno, unix.EMFILE))
+func (s *socketSource) close() {
+	s.supervisor.Close() // first, because a request holds the lock
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, sockets := range s.spare {
+		for _, socket := range sockets {
+			socket.Close()
+		}
 	}
-	return socket, err
+	clear(s.spare)
+}
+
+func (s *socketSource) newSocket(family int) (*os.File, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.spare[family]) == 0 {
+		if err := s.addSpareLocked(family); err != nil {
+			return nil, err
+		}
+	}
+	socket := s.spare[family][0]
+	s.spare[family] = s.spare[family][1:]
+	return socket, nil
+}
+
+// addSpareLocked adds at least one socket, or fails.
+func (s *socketSource) addSpareLocked(family int) (err error) {
+	for range socketsAtOnce {
+		if err := s.sendLocked(string(rune(family))); err != nil {
+			return err
+		}
+	}
+	var errno unix.Errno
+	for range socketsAtOnce {
+		var socket *os.File
+		errno, socket, err = s.receiveLocked()
+		if err != nil {
+			return err
+		}
+		if socket != nil {
+			s.spare[family] = append(s.spare[family], socket)
+		}
+	}
+	if len(s.spare[family]) == 0 {
+		return fmt.Errorf("make a socket: %w", cmp.Or(errno, unix.EMFILE))
+	}
+	return nil
 }
 
 // coverFile is that of mounter for a job that has started.
@@ -171,22 +217,29 @@ func (s *socketSource) uncoverFile(path string) error {
 }
 
 func (s *socketSource) changeMount(request string) error {
-	errno, _, err := s.sendRequest(request)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.sendLocked(request); err != nil {
+		return err
+	}
+	errno, _, err := s.receiveLocked()
 	if err == nil && errno != 0 {
 		return errno
 	}
 	return err
 }
 
-func (s *socketSource) sendRequest(request string) (unix.Errno, *os.File, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (s *socketSource) sendLocked(request string) error {
 	if s.supervisor.UnixConn == nil {
-		return 0, nil, errNoGateway
+		return errNoGateway
 	}
 	if err := s.supervisor.Send(request, nil); err != nil {
-		return 0, nil, errSupervisorEnded
+		return errSupervisorEnded
 	}
+	return nil
+}
+
+func (s *socketSource) receiveLocked() (unix.Errno, *os.File, error) {
 	response, socket, err := s.supervisor.Receive()
 	if err != nil || response == "" {
 		return 0, nil, errSupervisorEnded
