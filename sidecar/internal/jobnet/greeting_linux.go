@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -22,6 +23,8 @@ const (
 	maxGreetingBytes = 16 << 10
 )
 
+var greetings = sync.Pool{New: func() any { return new([maxGreetingBytes]byte) }}
+
 // tlsHandshake is the type of the record with a ClientHello (RFC 8446, 5.1).
 const tlsHandshake = 22
 
@@ -32,9 +35,10 @@ func PeekServerName(client *net.TCPConn) (name string) {
 	if err != nil {
 		return ""
 	}
-	greeting := make([]byte, maxGreetingBytes)
+	greeting := greetings.Get().(*[maxGreetingBytes]byte)
+	defer greetings.Put(greeting)
 	_ = raw.Read(func(fd uintptr) (isDone bool) { // after the deadline there is no name
-		n, _, err := unix.Recvfrom(int(fd), greeting, unix.MSG_PEEK)
+		n, _, err := unix.Recvfrom(int(fd), greeting[:], unix.MSG_PEEK)
 		if err != nil || n == 0 {
 			return !errors.Is(err, unix.EAGAIN)
 		}
