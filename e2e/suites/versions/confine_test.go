@@ -40,8 +40,9 @@ func TestConfine_ReachesProvidersWithEitherRelease(t *testing.T) {
 		})
 
 		script := fmt.Sprintf("curl -sS -d v41 %s/plans %s/console; curl -s %s || echo refused", plans, console, unlisted)
+		script += fmt.Sprintf("; for i in 1 2 3; do curl -sS %s/again$i; done", console) // only the current release keeps a stream
 		said := user{t, pair.command, authority}.startJob(node, "acme/environment:prod", script, "-v", "--confine", "--wait", "1m").requireExit(0)
-		for _, line := range []string{"/plans token: true", "/console token: false", "\nrefused", "fenced requests: 2"} {
+		for _, line := range []string{"/plans token: true", "/console token: false", "\nrefused", "/again3 token: false", "fenced requests: 5"} {
 			require.Contains(t, said, line, "the %s command", pair.command.name)
 		}
 	}

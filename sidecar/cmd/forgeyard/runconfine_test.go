@@ -288,6 +288,23 @@ func TestConfineOutlivesARestartOfTheSidecar(t *testing.T) {
 	})
 }
 
+func TestConfine_ConnectsWithoutDelayAfterARestartOfTheSidecar(t *testing.T) {
+	eachRunner(t, func(t *testing.T, r runner) {
+		web := startWeb(t, "tcp", "127.0.0.1:0")
+		opts := neverBlocked()
+		opts.Providers = []sidecar.ProviderConfig{{Name: "web", URL: "tcp://" + web}}
+		s := sidecartest.Start(t, opts)
+		p := r.startConfined(s, `for i in {1..5}; do curl -sS `+web+`/before >/dev/null; done; `+awaitUSR1+`curl -sS `+web+`/after`)
+		pid := p.hearPID()
+		s.Stop()
+		s.Run()
+		openSocket(t, s)
+		require.NoError(t, unix.Kill(pid, unix.SIGUSR1))
+		require.Equal(t, "/after", p.output())
+		require.NotContains(t, p.stderr(), "has not reached the sidecar")
+	})
+}
+
 func TestConfineRefusesALeaseAtAnotherSidecar(t *testing.T) {
 	eachRunner(t, func(t *testing.T, r runner) {
 		own, other := sidecartest.Start(t, sidecartest.Options{}), sidecartest.Start(t, sidecartest.Options{})

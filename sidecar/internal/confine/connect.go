@@ -50,13 +50,12 @@ func (n *Network) serveClosedPort(a attempt, onAdmit func()) {
 }
 
 func (n *Network) askSidecar(a attempt, onAdmit func()) {
-	dial := &jobnet.DialRequest{To: a.to, IsNeighbour: a.isOnLoopback || isNeighbour(a.to.Addr())}
+	dial := jobnet.DialRequest{To: a.to, IsNeighbour: a.isOnLoopback || isNeighbour(a.to.Addr())}
 	dial.Names, dial.IsPlaceholder = n.names.listNames(a.to.Addr())
 	if n.cfg.Mode == control.Fenced { // the sidecar needs one for most connections
 		dial.Socket, _ = n.newSocketForAttempt(a) // without one, it asks
 	}
-	stream, err := n.sidecar.openStream(n.ctx, jobnet.ConnectRequest{Dial: dial})
-	dial.Socket.Close()                         // unless it was sent
+	stream, err := n.sidecar.sendDial(n.ctx, dial)
 	if errors.Is(err, jobnet.ErrOlderSidecar) { // it was downgraded during the job
 		n.explainer.explainRefusal(n.names.describeAddress(a.to), err.Error())
 		n.handshaker.refuse(a)
@@ -78,15 +77,27 @@ type dialogue struct {
 	stream  *jobnet.Stream
 	onAdmit func()
 
+	hasEnded bool // the sidecar has sent the step Ended
+
 	mu         sync.Mutex
 	isAdmitted bool // the job may have sent something; only run changes it
 }
 
 // run returns an error if the job's SYN is still held because of a failure of the sidecar or of this process.
 func (d *dialogue) run() error {
-	defer d.stream.Close()
 	defer context.AfterFunc(d.relay.ctx, func() { d.stream.Close() })()
-	defer context.AfterFunc(d.ctx, d.flushOrGiveUp)()
+	stopFlush := context.AfterFunc(d.ctx, d.flushOrGiveUp)
+	err := d.followSteps()
+	isJobRunning := stopFlush()
+	if d.hasEnded && isJobRunning {
+		d.sidecar.keepStream(d.stream)
+	} else {
+		d.stream.Close()
+	}
+	return err
+}
+
+func (d *dialogue) followSteps() error {
 	for {
 		var response jobnet.ConnectResponse
 		err := d.stream.Receive(&response)
@@ -103,6 +114,9 @@ func (d *dialogue) run() error {
 			err = d.sendJobSocket()
 		case jobnet.Forwarded:
 			d.noteReached(response)
+		case jobnet.Ended:
+			d.hasEnded = true
+			return nil
 		default:
 			d.endAttempt(response)
 			return nil

@@ -64,6 +64,9 @@
 //     fails (TestConfineDeliversWhatTheJobSentLast, TestDrain_FailsIfTheSidecarTakesNothing).
 //   - Each connection is dialled anew, so the relay outlives a restart of the sidecar
 //     (TestConfineOutlivesARestartOfTheSidecar).
+//   - The run keeps some streams to the sidecar for later connections. It replaces those of a sidecar that has ended at
+//     once (TestSendDial_ReplacesTheStreamsOfAnEndedSidecar), and repeats no request that a sidecar may have read
+//     (TestAskSidecar_KeepsAStreamOnlyAfterEnded).
 //   - A job reaches a unix:// provider only with the rights of the process that connects
 //     (TestCredentials_ConnectWithTheRightsOfAnotherUser), and is fenced there also after the daemon has restarted
 //     (e2e/suites/confine: TestUnixProvider_IsFencedAfterItsDaemonStartsOrRestarts).

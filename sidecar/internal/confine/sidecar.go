@@ -19,27 +19,72 @@ const (
 	listTimeout = 30 * time.Second
 	// sidecarPause is between two attempts to reach that sidecar.
 	sidecarPause = 100 * time.Millisecond
+	// maxIdleStreams bounds the descriptors that a job without connections takes from the sidecar.
+	maxIdleStreams = 16
 )
 
 // sidecarClient sends the requests of a run to the sidecar that has its holds.
 type sidecarClient struct {
 	cfg       Config
 	namespace uint64 // of the sockets that the run gives the sidecar
+	idle      chan *jobnet.Stream
 }
 
 func newSidecarClient(cfg Config) sidecarClient {
+	s := sidecarClient{cfg: cfg, namespace: jobnet.Namespace(), idle: make(chan *jobnet.Stream, maxIdleStreams)}
 	if cfg.Outer != nil {
-		return sidecarClient{cfg: cfg, namespace: cfg.Outer.Namespace}
+		s.namespace = cfg.Outer.Namespace
 	}
-	return sidecarClient{cfg: cfg, namespace: jobnet.Namespace()}
+	return s
 }
 
 // openStream adds the holds to a request, and sends it.
 func (s sidecarClient) openStream(ctx context.Context, r jobnet.ConnectRequest) (*jobnet.Stream, error) {
+	return jobnet.OpenStream(ctx, s.cfg.Socket, s.addHolds(r))
+}
+
+func (s sidecarClient) addHolds(r jobnet.ConnectRequest) jobnet.ConnectRequest {
 	r.Namespace = s.namespace
 	r.PassesUnlisted = s.cfg.Mode == control.Fenced
 	r.HoldKeys = s.cfg.listKeys()
-	return jobnet.OpenStream(ctx, s.cfg.Socket, r)
+	return r
+}
+
+// sendDial uses an idle stream if there is one. It repeats only a request that it could not send. One that gets no
+// response may have been carried out, so that is left to the job's next SYN.
+func (s sidecarClient) sendDial(ctx context.Context, dial jobnet.DialRequest) (*jobnet.Stream, error) {
+	defer dial.Socket.Close() // unless it was sent
+	dial.KeepsStream = true
+	request := jobnet.ConnectRequest{Dial: &dial}
+	for {
+		select {
+		case stream := <-s.idle:
+			if stream.SendNext(s.addHolds(request)) == nil {
+				return stream, nil
+			}
+			stream.Close()    // its sidecar has ended
+			dial.Socket = nil // it is closed, so the next sidecar has to ask for one
+		default:
+			return s.openStream(ctx, request)
+		}
+	}
+}
+
+// keepStream takes over a stream after the step Ended.
+func (s sidecarClient) keepStream(stream *jobnet.Stream) {
+	select {
+	case s.idle <- stream:
+	default:
+		stream.Close()
+	}
+}
+
+// closeIdleStreams must follow the end of all connections.
+func (s sidecarClient) closeIdleStreams() {
+	for len(s.idle) > 0 {
+		stream := <-s.idle
+		stream.Close()
+	}
 }
 
 // askQuestion sends a request that has one response.

@@ -9,9 +9,9 @@
 // 101 it sends a Request in JSON with two descriptors: an unbound TCP socket, and one for sock_diag(7).
 // The sidecar responds with "ok" or with the reason, and closes the connection.
 //
-// The run of a confined job sends "POST /connect" in the same way, once for each connection. A Stream then
-// carries the messages of connect.go, and the job's socket. For a unix:// provider it also carries the socket
-// to that. Package forward is the sidecar's side.
+// The run of a confined job sends "POST /connect" in the same way. A Stream then carries the messages of connect.go,
+// and the job's socket. For a unix:// provider it also carries the socket to that. Package forward is the sidecar's
+// side. A stream serves one connection at a time. After a TCP connection that was forwarded, it can serve the next.
 //
 // A run with the default fence sends "POST /datagrams" for the UDP of its job (datagrams.go).
 //
@@ -24,6 +24,8 @@
 //   - A job in a container reaches the base URLs and addresses of its holds
 //     (e2e/suites/runners: TestAJobInAContainerReachesItsProviders), or its log says why not
 //     (e2e/suites/runners: TestAJobInAContainerLearnsWhatItCannotReach).
+//   - Each connection on a stream gets all checks (forward: TestServeJob_ChecksEachConnectionOfAStream). An idle stream
+//     delays no stop (forward: TestServeJob_EndsAnIdleStream).
 //   - IsUnused tells an address without a listener from one that has one (TestIsUnusedSeesAListener).
 //
 // # Not guaranteed

@@ -33,6 +33,9 @@ type Stream struct {
 	unread  []byte
 	sockets map[int]*os.File // that have come with unread, by the number of their line
 	lines   int              // that were read
+	buffer  [1024]byte       // of readMore
+
+	lastForwarded ConnectResponse // of SendForwarded
 }
 
 // OpenStream connects to the socket of a sidecar, and sends the request. The end of ctx closes the stream only
@@ -215,15 +218,39 @@ func (s *Stream) SendSocketFailure(cause error) error {
 	return s.Send(encodedRunMessage{Failure: cause.Error()})
 }
 
+// SendForwarded sends the step Forwarded, unless the run would learn nothing from it.
+func (s *Stream) SendForwarded(target, text string) error {
+	response := ConnectResponse{Step: Forwarded, Target: target, Text: text}
+	if response == s.lastForwarded {
+		return nil
+	}
+	s.lastForwarded = response
+	return s.Send(response)
+}
+
 // SendFlush sends a FlushRequest.
 func (s *Stream) SendFlush() error { return s.Send(encodedRunMessage{Flush: true}) }
 
-// ReceiveRunMessage reads what SendSocket, SendSocketFailure or SendFlush has sent.
+// SendNext sends a DialRequest on an idle stream, and closes its Socket. After an error the request is incomplete, so
+// no sidecar acts on it.
+func (s *Stream) SendNext(r ConnectRequest) error {
+	message := encodedRunMessage{Next: &r}
+	if r.Dial.Socket == nil {
+		return s.Send(message)
+	}
+	return s.SendWithSocket(message, r.Dial.Socket)
+}
+
+// ReceiveRunMessage reads what SendSocket, SendSocketFailure, SendFlush or SendNext has sent.
 func (s *Stream) ReceiveRunMessage() (RunMessage, error) {
 	var e encodedRunMessage
 	socket, err := s.ReceiveWithSocket(&e)
 	if err != nil {
 		return RunMessage{}, err
+	}
+	if e.Next != nil && e.Next.Dial != nil {
+		e.Next.Dial.Socket = socket
+		return RunMessage{Next: e.Next}, nil
 	}
 	if e.Flush {
 		socket.Close()
@@ -248,7 +275,7 @@ func (s *Stream) readLine() ([]byte, error) {
 }
 
 func (s *Stream) readMore() error {
-	text := make([]byte, 1024)
+	text := s.buffer[:]
 	oob := make([]byte, unix.CmsgLen(4)) // the kernel closes further descriptors (unix(7))
 	n, oobn, _, _, err := s.ReadMsgUnix(text, oob)
 	// The kernel reports a reset if the peer has closed with a message of ours unread. All of its own have arrived.

@@ -40,7 +40,7 @@ func (b *bench) askAsRun(uid int, request jobnet.ConnectRequest) run {
 	own, other := newSocketPair(b.t, unix.SOCK_STREAM)
 	go func() {
 		defer other.Close()
-		b.forward.ServeJob(&jobnet.Stream{UnixConn: other}, uint32(uid), request)
+		b.forward.ServeJob(&jobnet.Stream{UnixConn: other}, uint32(uid), request, func() bool { return !b.isPaused.Load() })
 	}()
 	return run{&jobnet.Stream{UnixConn: own}, b.t}
 }

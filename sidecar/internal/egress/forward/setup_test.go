@@ -49,6 +49,7 @@ type bench struct {
 	pending    *egress.Pending
 	deliveries *egress.Deliveries
 	served     forward.Provider // by the last start
+	isPaused   atomic.Bool      // a stop lets no connection of a job in
 
 	gateWaits chan struct{} // a connection has begun to wait for its hold
 }
