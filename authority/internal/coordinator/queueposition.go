@@ -22,6 +22,8 @@ type QueuedRequest struct {
 	Ahead    []Ahead        // the nearest requests that are served before it there
 	HeldBy   *lease.Summary // the holder of what it waits for; nil: none, or it was not looked up
 	Usual    time.Duration  // for which the scope of HeldBy is usually held; zero: not known
+	// IsBrief says that the holders were not read, because they are many and another waiter has just read them.
+	IsBrief bool
 }
 
 // Ahead is a request that is served earlier, with the reason.

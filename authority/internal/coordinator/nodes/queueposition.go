@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -118,7 +119,61 @@ func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter)
 		}
 	}
 	c.nameJobForSeveralDevices(&p)
+	mayRead, err := c.mayReadHolders(ctx, w)
+	if err != nil || !mayRead {
+		p.IsBrief = true
+		return p, err
+	}
 	return p, c.addHolderInfo(ctx, &p)
+}
+
+const (
+	manyHolders    = 100
+	pausePerHolder = 2 * time.Millisecond
+)
+
+// mayReadHolders spaces out the polls in one queue that would read many holders. If each of many waiters read
+// them all, no connection of the store would be left for the sweeper.
+func (c *Coordinator) mayReadHolders(ctx context.Context, w waitqueue.Waiter) (bool, error) {
+	queue := w.ScopeRequests[0].Scope
+	if !c.holderReads.tryPause(queue, c.cfg.Engine.StoreNow(), 0) {
+		return false, nil
+	}
+	holders := 0
+	for _, a := range w.ScopeRequests {
+		n, err := c.cfg.Store.CountLeases(ctx, store.LeaseFilter{Scope: a.Scope})
+		if err != nil {
+			return false, err
+		}
+		holders += n
+	}
+	if holders < manyHolders {
+		return true, nil
+	}
+	return c.holderReads.tryPause(queue, c.cfg.Engine.StoreNow(), time.Duration(holders)*pausePerHolder), nil
+}
+
+// scopePauses has the time until which something is paused for a scope.
+type scopePauses struct {
+	mu    sync.Mutex
+	until map[scope.Scope]time.Time
+}
+
+// tryPause begins a pause. It returns false if the last one is not over.
+func (p *scopePauses) tryPause(sc scope.Scope, now time.Time, length time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.until, func(_ scope.Scope, until time.Time) bool { return !until.After(now) })
+	if _, isPaused := p.until[sc]; isPaused {
+		return false
+	}
+	if p.until == nil {
+		p.until = map[scope.Scope]time.Time{}
+	}
+	if length > 0 {
+		p.until[sc] = now.Add(length)
+	}
+	return true
 }
 
 // nameJobForSeveralDevices tells a request for any device why it may wait beside a free one.

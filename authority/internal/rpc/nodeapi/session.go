@@ -324,7 +324,9 @@ func (s *stream) handleWaitingQuery(ctx context.Context, q *pb.WaitingQuery) *pb
 	}
 	blocks := s.service.Coordinator.IdentifyBlocks(ctx, p.Waiter)
 	waiting := toWaiting(p, blocks, s.service.Coordinator.StoreNow())
-	waiting.Forecast, err = s.service.Operator.DescribeWait(ctx, p.Waiter)
+	if !p.IsBrief {
+		waiting.Forecast, err = s.service.Operator.DescribeWait(ctx, p.Waiter)
+	}
 	if err != nil { // the node still needs the state of its request
 		s.service.Log.Warn("no forecast for a waiting job", zap.String("request", p.Waiter.ID), zap.Error(err))
 	}
