@@ -378,21 +378,20 @@ func (c Case) pickFreeSlots(p Policy, r AcquireRequest) (taken []int, ok bool) {
 			used[slot] = true
 		}
 	}
-	first := 0
-	if c.IsShort() {
-		used = c.slots.used
-		first = c.slots.lowestFree
+	if c.hidden.areShared() {
+		return nil, false
 	}
+	inUse := len(used) + len(c.hidden.listSlots())
 	if r.needsWholeScope(p) {
-		return []int{0}, len(used) == 0
+		return []int{0}, inUse == 0
 	}
-	for slot := first; slot < p.Slots() && len(taken) < units; slot++ {
+	for slot := c.hidden.skipTaken(0); slot < p.Slots() && len(taken) < units; slot = c.hidden.skipTaken(slot + 1) {
 		if !used[slot] {
 			taken = append(taken, slot)
 		}
 	}
 	// After the capacity was lowered, more units may be in use than the scope has (FC-16).
-	fitsCapacity := len(used)+units <= p.Slots()
+	fitsCapacity := inUse+units <= p.Slots()
 	return taken, len(taken) == units && fitsCapacity
 }
 

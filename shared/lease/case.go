@@ -25,8 +25,8 @@ type Case struct {
 	// and the freezes that cover the scope.
 	Reservations []reservation.Reservation
 
-	// slots is set only in the short case of a GrantBatch.
-	slots *slotIndex
+	// hidden is set only in the short case of a HolderIndex.
+	hidden *hiddenLeases
 }
 
 // Change is what a rule wants written. Records that it does not name stay as

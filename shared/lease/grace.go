@@ -59,16 +59,17 @@ func (f Facts) expireLeasesForGrant(p Policy, c Case, r AcquireRequest) Change {
 		// Ending a lease would block the scope, and the check would then be granted as a reset.
 		return Change{}
 	}
-	inGrace := func(l Lease) bool {
-		s := c.Sessions[l.Session]
-		return f.IsInGrace(p, l, s) && p.heldConnectionTime(l, s) == 0
-	}
+	inGrace := func(l Lease) bool { return f.mayEndForGrant(p, l, c.Sessions[l.Session]) }
 	if !slices.ContainsFunc(c.Leases, inGrace) {
 		return Change{}
 	}
 	expire := func(c Case, l Lease, s Session) Change { return f.expireLease(p, c, l, s) }
 	isEnough := func(ch Change) bool { return f.checkGrantable(p, c.Apply(ch), r) == nil }
 	return takeFewestSteps(c.stepThrough(filter(c.Leases, inGrace), expire), isEnough)
+}
+
+func (f Facts) mayEndForGrant(p Policy, l Lease, s Session) bool {
+	return f.IsInGrace(p, l, s) && p.heldConnectionTime(l, s) == 0
 }
 
 // takeFewestSteps merges the first steps, as few as are enough. The change is empty if no number of them is.

@@ -48,10 +48,7 @@ func (f Facts) Calendar(p Policy, c Case) reservation.Calendar {
 			Owner:    l.Holder.String(),
 			Units:    l.Units(),
 			Since:    l.AcquiredAt,
-			MaxUntil: l.MaxUntil,
-		}
-		if l.IsEnding() {
-			held.MaxUntil = l.DrainUntil
+			MaxUntil: l.mayRunUntil(),
 		}
 		for _, r := range c.Reservations {
 			if r.Lease == l.ID {
@@ -60,7 +57,20 @@ func (f Facts) Calendar(p Policy, c Case) reservation.Calendar {
 		}
 		cal.Leases = append(cal.Leases, held)
 	}
+	if c.IsShort() {
+		for until, units := range c.hidden.unitsUntil {
+			cal.Leases = append(cal.Leases, reservation.Lease{Units: units, MaxUntil: until})
+		}
+	}
 	return cal
+}
+
+// mayRunUntil returns the zero time for a lease without a limit.
+func (l *Lease) mayRunUntil() time.Time {
+	if l.IsEnding() {
+		return l.DrainUntil
+	}
+	return l.MaxUntil
 }
 
 // InEffect returns a reservation, freeze or drain in the state that counts for a decision.
@@ -346,6 +356,9 @@ func (f Facts) roomForRequest(p Policy, c Case, r AcquireRequest) reservation.Ro
 	}
 	if r.isShared() { // a calendar that the leases fill names no reservation, and leaves the refusal to them
 		c.Leases = filter(c.Leases, Lease.hasOrdinarySlot)
+		if c.hidden.areShared() {
+			c.hidden = nil
+		}
 	}
 	return f.Calendar(p, c).Room(r.unitsNeeded(p), r.Reservation, f.Stamp())
 }

@@ -72,10 +72,13 @@ func (c Case) pickSharedSlot() (taken []int, ok bool) {
 	if c.isAtSharedLimit() {
 		return nil, false
 	}
-	if c.IsShort() {
-		return []int{c.slots.highest + 1}, true
-	}
 	slot := FirstSharedSlot
+	if hidden := c.hidden.listSlots(); len(hidden) > 0 {
+		if !c.hidden.areShared() {
+			return nil, false
+		}
+		slot = hidden[len(hidden)-1] + 1
+	}
 	for i := range c.Leases {
 		if l := &c.Leases[i]; l.IsShared() {
 			slot = max(slot, l.Slots[0]+1)
@@ -91,8 +94,8 @@ func (c Case) isAtSharedLimit() bool {
 			holders++
 		}
 	}
-	if c.IsShort() && holders > 0 {
-		holders = len(c.slots.used)
+	if c.hidden.areShared() {
+		holders += len(c.hidden.slots)
 	}
 	return holders >= maxSharedHolders
 }

@@ -42,6 +42,9 @@ type Decider struct {
 	Policies func(scope.Scope) lease.Policy
 	Aging    time.Duration // per step of priority; one for all queues
 	Devices  Devices
+
+	// readsAllHolders turns the indexes of holders off, so that a test can compare the decisions.
+	readsAllHolders bool
 }
 
 // Result is what became of one command.
@@ -78,7 +81,7 @@ type Outcome struct {
 	EndedAliases []scope.Scope    // see Devices.RecordEndedAliases
 	EndedKeys    []idempotency.ID // whose execution is no longer in progress
 
-	wantsWholeQueue map[scope.Scope]bool // see FollowUp
+	wholeQueues []scope.Scope // the set in Again whose queues are loaded as a whole
 }
 
 // AheadError says that a verified receipt is ahead of the store: the store has lost data. Witness
@@ -135,8 +138,10 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	if st.devices.surveyNeeded != nil {
 		return store.Changes{}, Outcome{}, st.devices.surveyNeeded
 	}
-	if st.batches.err != nil {
-		return store.Changes{}, Outcome{}, fmt.Errorf("decide: %w", st.batches.err)
+	out.wholeQueues = st.requestWholeQueues()
+	st.finishAllIndexes()
+	if st.indexErr != nil {
+		return store.Changes{}, Outcome{}, fmt.Errorf("decide: %w", st.indexErr)
 	}
 	if sc, ok := st.findUnlockedChange(); ok {
 		return store.Changes{}, Outcome{}, fmt.Errorf("decide: %s would change without its lock", sc)
@@ -148,7 +153,6 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	out.Served = st.dequeuedWaiters()
 	out.Refused = st.refused
 	out.Again = st.queues.followUps
-	out.wantsWholeQueue = st.batches.wantsWholeQueue
 	out.Lost = st.lostKeys
 	out.EndedKeys = st.endedKeys
 	out.Passed = st.queues.passed
@@ -184,6 +188,9 @@ func (s *txState) runAction(f lease.Facts, a Action) Result {
 // runQueueRule runs an action over scopes and their queues.
 func (s *txState) runQueueRule(f lease.Facts, a Action) Result {
 	for _, sc := range a.scopes() {
+		if s.indexes[sc] != nil { // it began without a contradiction
+			continue
+		}
 		records := lease.Case{Scope: s.scopeRecord(sc), Leases: s.leasesOf(s.scopeID(sc))}
 		if why := records.Contradiction(); why != "" {
 			at := Action{Scope: sc}
@@ -205,7 +212,7 @@ func (s *txState) runNestedRule(f lease.Facts, a Action) lease.Answer {
 
 // runScopeRule runs the rule of an action, and validates and applies its change.
 func (s *txState) runScopeRule(f lease.Facts, a Action) Result {
-	c := s.buildCase(a)
+	c := s.buildCaseForRule(f, a)
 	if why := c.Contradiction(); why != "" {
 		return s.quarantineScope(f, a, c, why)
 	}

@@ -88,7 +88,7 @@ func (s *txState) recallForRequest(f lease.Facts, w waitqueue.Waiter, r Submissi
 		return nil
 	}
 	for _, a := range w.ScopeRequests {
-		if !w.Takes(a) || !slices.ContainsFunc(s.leasesOf(s.scopeID(a.Scope)), lease.Lease.IsDelegation) {
+		if !w.Takes(a) || !slices.ContainsFunc(s.leasesRelatedTo(w, a.Scope), lease.Lease.IsDelegation) {
 			continue
 		}
 		at := Action{Scope: a.Scope}

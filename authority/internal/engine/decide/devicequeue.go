@@ -23,7 +23,7 @@ func (s *txDevices) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Sub
 	}
 	session, _ := s.tx.lookupSession(w.Session)
 	w.SessionTTL = session.TTL
-	w.Nested = slices.ContainsFunc(s.tx.lineageLeases(), newEnclosureTest(w))
+	w.Nested = slices.ContainsFunc(s.tx.enclosingLeases(w.Lineage), newEnclosureTest(w))
 	noWait := s.tx.checkMayWait(w, r, 0)
 	s.demands = append(s.demands, s.inventory.ListDemands(w)...)
 	s.tx.queues.newRequests[w.ID] = true
@@ -33,9 +33,8 @@ func (s *txDevices) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Sub
 	a := s.tx.responseForWaiter(f, w)
 	mayWait := r.Wait > 0 && noWait == nil
 	switch {
-	case len(s.tx.missingLocks) > 0:
-		// The transaction runs again with more locks, so this response is never sent. w stays, so that
-		// later requests of the batch choose other devices.
+	case len(s.tx.missingLocks) > 0: // the transaction runs again with more locks, so this response is never sent
+		s.tx.queues.changed.drop(w.ID)
 		return a
 	case w.State != waitqueue.Waiting:
 		s.tx.queues.changed.drop(w.ID)
@@ -98,7 +97,7 @@ func (s *txDevices) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecid
 			return !assigned[d] && line.MayTake(w, d) && s.mayTakeDevice(f, w, d)
 		})
 		if choice.IsComplete() {
-			if s.tryGrantDevices(f, w, choice, s.listUncheckedDevices(passed, choice)) {
+			if s.tryGrantDevices(f, w, offer, choice, s.listUncheckedDevices(passed, choice)) {
 				s.recordPasses(line, passed, w, choice)
 				continue
 			}
@@ -173,7 +172,7 @@ func (s *txDevices) isWholeQueueLoaded(queue scope.Scope) bool {
 
 // tryGrantDevices grants the chosen devices, or requests a transaction that can. The grant also needs the
 // locks of unchecked.
-func (s *txDevices) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inventory.Choice, unchecked []scope.Scope) bool {
+func (s *txDevices) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, offer *deviceOffer, choice inventory.Choice, unchecked []scope.Scope) bool {
 	queue := w.ScopeRequests[0].Scope
 	isWholeQueue := s.isWholeQueueLoaded(queue)
 	head := s.tx.loaded.Queues[s.tx.scopeID(queue)]
@@ -192,11 +191,7 @@ func (s *txDevices) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice in
 	}
 	switch {
 	case isLocked && isInOrder && len(unchecked) == 0:
-		w.Devices = slices.Clone(w.Devices)
-		for i, d := range choice {
-			w.Devices[i].Scope = d.Scope
-		}
-		s.tx.grantAllScopes(f, w)
+		s.grantChoice(f, w, offer, choice)
 		return true
 	case !s.tx.queues.newRequests[w.ID]:
 		s.tx.addFollowUp(needs)
@@ -211,6 +206,8 @@ func (s *txDevices) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice in
 		if !isWholeQueue {
 			s.tx.missingQueues = append(s.tx.missingQueues, queue)
 		}
+		addDevices(s.requested, choice) // so that later requests of the batch choose other devices
+		addDevices(offer.isTaken, choice)
 	}
 	return false
 }

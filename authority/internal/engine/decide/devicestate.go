@@ -23,9 +23,10 @@ type txDevices struct {
 	demands       []inventory.Demand        // of the commands so far
 	lastLine      *inventory.Line           // of the last pass over a queue
 
-	deferred     map[scope.Scope]bool // free devices that a request for any device may get first
-	passedOn     []scope.Scope        // devices whose next lease is being granted without a reset
-	surveyNeeded *SurveyNeededError   // fails the transaction
+	requested    map[*inventory.Device]bool // chosen by new requests, for the attempt that follows with more locks
+	deferred     map[scope.Scope]bool       // free devices that a request for any device may get first
+	passedOn     []scope.Scope              // devices whose next lease is being granted without a reset
+	surveyNeeded *SurveyNeededError         // fails the transaction
 }
 
 // newTxDevices indexes the devices among the scopes that tx has locked.
@@ -34,6 +35,7 @@ func newTxDevices(tx *txState, known Devices) txDevices {
 		tx:        tx,
 		known:     known,
 		inventory: known.Free.Inventory(),
+		requested: map[*inventory.Device]bool{},
 		deferred:  map[scope.Scope]bool{},
 	}
 	for sc := range tx.ids {

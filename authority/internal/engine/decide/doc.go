@@ -35,8 +35,10 @@
 //     (TestFC35_I8_I9_RandomSetsNeverDeadlockAndNobodyIsForgotten).
 //   - A transaction loads only the head of a queue. It grants nothing to a request that would
 //     overtake one which was not loaded (TestNobodyOvertakesWhomATransactionHasNotSeen).
-//     A follow-up loads the whole queue if many waiters can join many holders. Such grants skip the
-//     other leases, and I1 is checked over all of them before the commit (lease.GrantBatch).
+//     A follow-up loads whole queues if many waiters can join many holders.
+//   - A grant, a claim or a release reads only the leases that concern it, and a summary of the others
+//     (lease.HolderIndex). I1 is checked over all of them before the commit. The decisions are those of the
+//     whole case (TestHolderIndex_ChangesNoDecisionOfRandomBatches).
 //   - Only supersedable work is superseded, and it stops before the next request is granted
 //     (TestFC32_..., TestFC37_...). A request that would wait for itself is refused
 //     (TestFC33_..., TestFC107_...).

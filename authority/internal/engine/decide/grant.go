@@ -14,6 +14,10 @@ import (
 // heartbeat may renew that session, and heartbeats serve no queue.
 const expiredSessionRecheck = time.Second
 
+// maxGrantsPerTx is the number of leases after which a transaction leaves further waiters to a follow-up. On the
+// embedded store, heartbeats wait for its end.
+const maxGrantsPerTx = 2000
+
 // tryGrant grants everything that w asks for, or nothing (I8). It returns whether w has
 // left the queue, waits in it, or lets others pass.
 //
@@ -31,9 +35,12 @@ func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 		return waitqueue.Stays
 	}
 	w, refusal := s.parkOrUnpark(f, w)
+	isTxFull := s.queues.grants >= maxGrantsPerTx && !s.queues.newRequests[w.ID]
 	switch {
 	case w.Parked != "":
 		return waitqueue.Passes
+	case refusal == nil && isTxFull:
+		return s.leaveToFollowUp(w)
 	case refusal == nil && s.areEarlierWaitersLoaded(w) && !s.devices.namesDeferredDevice(w):
 		s.grantAllScopes(f, w)
 		s.recordPassedSet(w)
@@ -128,6 +135,7 @@ func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
 		s.applyValidated(st, requester)
 		s.closeIfUnitsAreLeft(f, st)
 	}
+	s.queues.grants += len(steps)
 	s.queues.answers[w.ID] = answers
 	s.putWaiter(w.Serve(f.Stamp()))
 }

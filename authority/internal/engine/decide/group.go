@@ -198,7 +198,7 @@ func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.An
 		return nil
 	}
 	for _, a := range w.ScopeRequests {
-		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
+		for _, l := range s.leasesRelatedTo(w, a.Scope) {
 			if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 && !l.IsKeep() {
 				v, _ := s.lookupSession(l.Session)
 				if f.IsInGrace(s.policyOf(a.Scope), l, v) { // the lease ends without its holder's help
@@ -227,16 +227,16 @@ func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.An
 // checkDeadlock refuses a wait that could only end when the waiter itself proceeds
 // (DESIGN 3, Request 5; FC-107).
 func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
-	if w.Lineage == "" || !s.mayLineageHold(w.Lineage) { // no operation links it to a lease
+	enclosing := s.enclosingLeases(w.Lineage)
+	if len(enclosing) == 0 { // no operation links it to a lease
 		return nil
 	}
-	lineageLeases := s.lineageLeases()
 	waiting := append(s.deadlockCandidates(), s.parkIfKept(w))
 	_, inheritance := s.findInheritedScope(w)
-	if inheritance != "" || !isLineageWaitedFor(w, waiting, lineageLeases) {
+	if inheritance != "" || !isLineageWaitedFor(enclosing, waiting) {
 		return nil
 	}
-	cycle := s.findDeadlock(waiting, lineageLeases, w.Party())
+	cycle := s.findDeadlock(waiting, w.Party())
 	if cycle == nil {
 		return nil
 	}
@@ -247,17 +247,24 @@ func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
 	}
 }
 
-func (s *txState) findDeadlock(waiting []waitqueue.Waiter, held []lease.Lease, party string) []string {
+func (s *txState) findDeadlock(waiting []waitqueue.Waiter, party string) []string {
+	waits := map[string]bool{} // only these operations can be part of a cycle
+	for i := range waiting {
+		for _, lineage := range lease.Wholes(waiting[i].Lineage) {
+			waits[lineage] = true
+		}
+	}
+	held := s.selectLineageLeases(func(lineage string) bool { return waits[lineage] })
 	units := func(sc scope.Scope) int { return s.policyOf(sc).Slots() }
 	return waitqueue.FindDeadlock(waiting, held, units, s.devices.known.FindBlockingDevice(s.devices.inventory), party)
 }
 
-// isLineageWaitedFor reports whether any request may wait for what the operation of w holds. If none
-// does, w cannot deadlock, and the slower search for a cycle is skipped.
-func isLineageWaitedFor(w waitqueue.Waiter, waiting []waitqueue.Waiter, lineageLeases []lease.Lease) bool {
+// isLineageWaitedFor reports whether any request may wait for the leases of an operation. If none
+// does, its new request cannot deadlock, and the slower search for a cycle is skipped.
+func isLineageWaitedFor(enclosing []lease.Lease, waiting []waitqueue.Waiter) bool {
 	holds := map[scope.Scope]bool{}
-	for _, l := range lineageLeases {
-		if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 {
+	for _, l := range enclosing {
+		if l.Units() > 0 {
 			holds[l.Scope] = true
 		}
 	}
@@ -290,28 +297,31 @@ func (s *txState) deadlockCandidates() []waitqueue.Waiter {
 	return out
 }
 
-// mayLineageHold is false if lineageLeases has no lease of an operation, nor of one that it is a part of.
-// It copies nothing, because it runs for each new job of a batch.
-func (s *txState) mayLineageHold(lineage string) bool {
-	for i := range s.loaded.LineageLeases {
-		if lease.PartOf(lineage, s.loaded.LineageLeases[i].Lineage) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(s.leases.order, func(id string) bool { return lease.PartOf(lineage, s.leases.rows[id].Lineage) })
-}
-
 // lineageLeases returns the leases of operations that may hold more than one.
 func (s *txState) lineageLeases() []lease.Lease {
+	return s.selectLineageLeases(func(lineage string) bool { return lineage != "" })
+}
+
+// enclosingLeases returns those of lineageLeases that an operation holds, or one that it is a part of.
+func (s *txState) enclosingLeases(part string) []lease.Lease {
+	if part == "" {
+		return nil
+	}
+	return s.selectLineageLeases(func(lineage string) bool { return lease.PartOf(part, lineage) })
+}
+
+// selectLineageLeases copies only the wanted leases, because it runs for each new job of a batch.
+func (s *txState) selectLineageLeases(isWanted func(lineage string) bool) []lease.Lease {
 	var out []lease.Lease
-	for _, l := range s.loaded.LineageLeases {
-		if _, changed := s.leases.rows[l.ID]; !changed {
-			out = append(out, l)
+	for i := range s.loaded.LineageLeases {
+		l := &s.loaded.LineageLeases[i]
+		if _, changed := s.leases.rows[l.ID]; !changed && isWanted(l.Lineage) {
+			out = append(out, *l)
 		}
 	}
-	for _, l := range s.leases.all() {
-		if l.State != lease.Ended && l.Lineage != "" {
-			out = append(out, l)
+	for _, id := range s.leases.order {
+		if isWanted(s.leases.rows[id].Lineage) && s.leases.rows[id].State != lease.Ended {
+			out = append(out, s.leases.rows[id])
 		}
 	}
 	return out
@@ -336,7 +346,7 @@ func (o operation) holds(l lease.Lease) bool {
 // nestingDepth counts the lineages that hold or keep something, of the operation and those that it is a part of.
 func (s *txState) nestingDepth(o operation) int {
 	levels := map[string]bool{}
-	for _, l := range s.lineageLeases() {
+	for _, l := range s.enclosingLeases(o.lineage) {
 		if o.holds(l) {
 			levels[l.Lineage] = true
 		}

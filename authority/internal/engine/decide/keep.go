@@ -14,6 +14,7 @@ import (
 // It loads the whole queue, because that job may wait anywhere in it. It loads every reservation,
 // because a keep can reach further than a lease.
 func WithKeep(release Action, r lease.KeepRequest) Action {
+	release.onlyLease = ""
 	both := release
 	both.rule = func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 		ch, a := release.rule(f, p, c)
@@ -117,7 +118,7 @@ func (s *txState) findParkingKeep(w waitqueue.Waiter, sc scope.Scope) (lease.Lea
 	if !w.YieldsToKeeps() {
 		return lease.Lease{}, false
 	}
-	held := s.leasesOf(s.scopeID(sc))
+	held := s.leasesRelatedTo(w, sc)
 	at := slices.IndexFunc(held, w.IsParkedByKeep)
 	if at < 0 {
 		return lease.Lease{}, false
@@ -144,7 +145,7 @@ func (s *txState) hasKeptScope(w waitqueue.Waiter) bool {
 	}
 	isKeptForIt := func(l lease.Lease) bool { return l.KeptFor(w.Lineage) }
 	return slices.ContainsFunc(w.ScopeRequests, func(a waitqueue.ScopeRequest) bool {
-		return w.Takes(a) && slices.ContainsFunc(s.leasesOf(s.scopeID(a.Scope)), isKeptForIt)
+		return w.Takes(a) && slices.ContainsFunc(s.leasesRelatedTo(w, a.Scope), isKeptForIt)
 	})
 }
 
@@ -155,7 +156,7 @@ func (s *txState) findBlockingKeep(f lease.Facts, w waitqueue.Waiter) *lease.Sum
 		return nil
 	}
 	for _, a := range w.ScopeRequests {
-		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
+		for _, l := range s.leasesRelatedTo(w, a.Scope) {
 			if l.IsKeep() && !l.KeptFor(w.Lineage) {
 				return f.Summarize(l, lease.Session{})
 			}
@@ -174,7 +175,7 @@ func (s *txState) promoteIfNextJob(f lease.Facts, w waitqueue.Waiter) waitqueue.
 		return w
 	}
 	for _, a := range w.ScopeRequests {
-		s.settleScope(f, a.Scope, w.Session)
+		s.settleForWaiter(f, w, a)
 	}
 	if !s.hasKeptScope(w) { // the keep has expired
 		return w

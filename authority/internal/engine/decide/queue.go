@@ -25,14 +25,23 @@ type queues struct {
 	changedScopes map[scope.ID]bool         // scopes with a change that their waiters may have waited for
 	heads         map[scope.ID]queueHead    // of the queues that were served, as long as nothing changes
 	undecided     map[string]bool           // sets that may be next, which a transaction with all of their locks decides
+	sets          []string                  // the requests for several scopes that were loaded, or have joined a queue
 	passed        []Passed
+	grants        int  // of leases, in this transaction
 	devicesServed bool // nothing has changed since the queues of devices were served
 	awaitMerge    bool // the transaction is a part of a merge, and serves none
 
 }
 
-func newQueues() queues {
+func newQueues(l store.Loaded) queues {
+	var sets []string
+	for id, w := range l.Waiters {
+		if w.IsSet() {
+			sets = append(sets, id)
+		}
+	}
 	return queues{
+		sets:          sets,
 		newRequests:   map[string]bool{},
 		answers:       map[string][]lease.Answer{},
 		dueNow:        map[scope.ID]bool{},
@@ -112,6 +121,9 @@ func (s *txState) enqueueWaiter(f lease.Facts, w waitqueue.Waiter) {
 	w.Covered = false // its node may be dead when its turn comes, and a live grant would then block the scope (FC-15)
 	delete(s.queues.newRequests, w.ID)
 	s.addToQueuedCount(w, +1)
+	if w.IsSet() {
+		s.queues.sets = append(s.queues.sets, w.ID)
+	}
 	s.queues.changed.put(w.ID, w)
 	s.updateQueueHeads(f, w)
 }
@@ -150,10 +162,8 @@ func (s *txState) expireOverdueWaiters(f lease.Facts, scopes []scope.Scope) {
 // serveQueues grants the scopes to the requests that wait for them, in order.
 func (s *txState) serveQueues(f lease.Facts, scopes []scope.Scope) {
 	s.devices.grantFreeDevices(f) // a request for any device goes before later ones that name it
-	loaded := s.waitersFor(scopes)
-	s.allowGrantBatches(loaded)
 	var waiting []waitqueue.Waiter
-	for _, w := range loaded {
+	for _, w := range s.waitersFor(scopes) {
 		w = s.expireOrPark(f, w)
 		if w.State == waitqueue.Waiting && !w.AsksForDevices() {
 			waiting = append(waiting, w)
@@ -161,7 +171,6 @@ func (s *txState) serveQueues(f lease.Facts, scopes []scope.Scope) {
 		}
 	}
 	waitqueue.ServeAt(f.Now, waiting, func(w waitqueue.Waiter) waitqueue.Turn { return s.tryGrant(f, w) })
-	s.finishGrantBatches()
 	for _, sc := range scopes {
 		s.queues.heads[s.scopeID(sc)] = queueHead{}
 	}
@@ -385,6 +394,14 @@ func (s *txState) recordPassedSet(w waitqueue.Waiter) {
 	}
 }
 
+// maySetWaitBefore is false if no request for several scopes waits before w. It does not read the whole queue.
+func (s *txState) maySetWaitBefore(w waitqueue.Waiter) bool {
+	return slices.ContainsFunc(s.queues.sets, func(id string) bool {
+		set, _ := s.lookupWaiter(id)
+		return set.State == waitqueue.Waiting && isEarlierKey(set.Key(), w.Key())
+	})
+}
+
 // VerbPrioritize is an operator's decision about the order of a queue.
 const VerbPrioritize Verb = "prioritize"
 
@@ -469,5 +486,5 @@ func describeNotWaiting(id string, w waitqueue.Waiter) string {
 // (FC-107).
 func (s *txState) findDeadlockCycle(w waitqueue.Waiter) []string {
 	others := slices.DeleteFunc(s.deadlockCandidates(), func(other waitqueue.Waiter) bool { return other.ID == w.ID })
-	return s.findDeadlock(append(others, w), s.lineageLeases(), w.Party())
+	return s.findDeadlock(append(others, w), w.Party())
 }

@@ -23,7 +23,10 @@ type txState struct {
 	// missingQueues has those of missingLocks whose whole queue is needed.
 	missingQueues []scope.Scope
 	devices       txDevices
-	batches       grantBatches
+	// indexes has an index of the holders for some scopes. While a scope has one, active is out of date.
+	indexes map[scope.Scope]*lease.HolderIndex
+	// indexErr is a defect that the end of an index has found, such as a violation of I1.
+	indexErr error
 
 	// ids has the ids of the loaded scopes, because computing an id is slow.
 	ids map[scope.Scope]scope.ID
@@ -55,8 +58,8 @@ func newState(d Decider, l store.Loaded) *txState {
 	s := &txState{
 		decider:         d,
 		loaded:          l,
-		queues:          newQueues(),
-		batches:         grantBatches{wantsWholeQueue: map[scope.Scope]bool{}},
+		queues:          newQueues(l),
+		indexes:         map[scope.Scope]*lease.HolderIndex{},
 		ids:             make(map[scope.Scope]scope.ID, len(l.Scopes)),
 		policies:        make(map[scope.Scope]lease.Policy, len(l.Scopes)),
 		active:          map[scope.ID][]lease.Lease{},
@@ -157,8 +160,8 @@ func (s *txState) scopeRecord(of scope.Scope) lease.Record {
 }
 
 func (s *txState) leasesOf(id scope.ID) []lease.Lease {
-	if b := s.batches.open[id]; b != nil {
-		return b.Leases()
+	if x := s.indexes[s.loaded.Scopes[id].Scope]; x != nil {
+		return x.Leases()
 	}
 	if ls, ok := s.active[id]; ok {
 		return ls
@@ -175,14 +178,17 @@ func (s *txState) isLeaseIDTaken(id string) bool {
 
 // buildCase collects the records that the action's rule may read.
 func (s *txState) buildCase(a Action) lease.Case {
-	c := lease.Case{Sessions: map[string]lease.Session{}}
-	add := func(id string) {
-		if v, ok := s.lookupSession(id); ok {
-			c.Sessions[id] = v
-		}
+	c := s.buildCaseWithoutLeases(a)
+	if !a.Scope.IsZero() {
+		c.Leases = s.leasesOf(s.scopeID(a.Scope))
 	}
-	if a.Session != "" {
-		add(a.Session)
+	return s.addHolderSessions(c)
+}
+
+func (s *txState) buildCaseWithoutLeases(a Action) lease.Case {
+	c := lease.Case{Sessions: map[string]lease.Session{}}
+	if v, ok := s.lookupSession(a.Session); ok && a.Session != "" {
+		c.Sessions[a.Session] = v
 	}
 	if a.Node != "" {
 		s.addOpenSessions(a.Node, c.Sessions)
@@ -190,11 +196,17 @@ func (s *txState) buildCase(a Action) lease.Case {
 	c.Reservations = s.reservationsOf(a)
 	if !a.Scope.IsZero() {
 		c.Scope = s.scopeRecord(a.Scope)
-		c.Leases = s.leasesOf(s.scopeID(a.Scope))
 		left := s.remnantsOf(s.scopeID(a.Scope))
 		c.Unsettled, c.Evidence = left.unsettled, left.evidence
-		for _, l := range c.Leases {
-			add(l.Session)
+	}
+	return c
+}
+
+func (s *txState) addHolderSessions(c lease.Case) lease.Case {
+	for i := range c.Leases {
+		id := c.Leases[i].Session
+		if v, ok := s.lookupSession(id); ok {
+			c.Sessions[id] = v
 		}
 	}
 	return c
@@ -236,6 +248,9 @@ func (s *txState) applyChange(a Action, ch lease.Change, after lease.Case) {
 		s.reservations.put(r.ID, r)
 	}
 	s.storeLeases(a.Scope, ch, after)
+	if a.Scope.IsZero() { // a session or a freeze may have ended
+		s.finishAllIndexes()
+	}
 	for _, v := range ch.Sessions {
 		before, known := s.lookupSession(v.ID)
 		if known && before.SetVersion != v.SetVersion && v.ID != a.Session {

@@ -105,11 +105,16 @@ func (s *txState) checkPartlyLocked(f lease.Facts, w waitqueue.Waiter) waitqueue
 	}
 	s.keepQueueDueTimes(f, w)
 	if s.hasQueueChanged(f, w) && !s.isAnyLockedScopeBusy(f, w) {
-		s.requestFollowUpTx(w.Scopes())
-		s.queues.undecided[w.ID] = true
-		return waitqueue.Undecided
+		return s.leaveToFollowUp(w)
 	}
 	return waitqueue.Stays
+}
+
+// leaveToFollowUp requests a transaction that decides about w. Nobody passes w meanwhile.
+func (s *txState) leaveToFollowUp(w waitqueue.Waiter) waitqueue.Turn {
+	s.requestFollowUpTx(w.Scopes())
+	s.queues.undecided[w.ID] = true
+	return waitqueue.Undecided
 }
 
 // keepQueueDueTimes keeps the times at which the queues of w are due. Without all locks, this
@@ -131,7 +136,7 @@ func (s *txState) isStillParked(f lease.Facts, w waitqueue.Waiter) bool {
 	if by, _ := s.findInheritedScope(w); by == w.ParkedBy {
 		return true
 	}
-	settled := s.settleScope(f, w.ParkedBy, w.Session)
+	settled := s.settleForWaiter(f, w, w.ScopeRequests[at])
 	if w.ParkedFor == lease.ScopeKept {
 		return slices.ContainsFunc(settled.Leases, w.IsParkedByKeep)
 	}
@@ -179,7 +184,7 @@ func (s *txState) findInheritedScope(w waitqueue.Waiter) (scope.Scope, string) {
 		return scope.Scope{}, ""
 	}
 	for _, a := range w.ScopeRequests {
-		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
+		for _, l := range s.leasesRelatedTo(w, a.Scope) {
 			if l.Lineage != "" && l.Lineage == w.Lineage && !l.IsKeep() {
 				return a.Scope, fmt.Sprintf("waits until %s of the same lineage releases %s or hands it over", l.Holder, a.Scope)
 			}
@@ -217,7 +222,7 @@ func (s *txState) preferPause(f lease.Facts, w waitqueue.Waiter, a lease.Answer)
 		return a
 	}
 	for _, ask := range s.asksThatCouldServe(w) {
-		answer, ok := f.Admit(s.policyOf(ask.Scope), s.settleScope(f, ask.Scope, w.Session), w.Request(ask))
+		answer, ok := f.Admit(s.policyOf(ask.Scope), s.settleForWaiter(f, w, ask), w.Request(ask))
 		if !ok && isBusyByPause(answer) {
 			return answer
 		}

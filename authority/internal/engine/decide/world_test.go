@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -19,29 +20,31 @@ import (
 // world keeps the records that a store keeps, as plain values, and shows a
 // transaction exactly what the contract says that it is shown.
 type world struct {
-	now      time.Time
-	decider  decide.Decider
-	policies map[scope.Scope]lease.Policy
-	records  map[scope.ID]lease.Record
-	leases   map[string]lease.Lease
-	sessions map[string]lease.Session
-	waiters  map[string]waitqueue.Waiter
-	again    [][]scope.Scope // follow-up transactions that have not run yet
-	last     decide.Outcome  // of the last transaction
-	audit    []lease.Audit
-	refused  []decide.Refused
-	minted   int
-	paused   bool // expiry is paused
+	now          time.Time
+	decider      decide.Decider
+	policies     map[scope.Scope]lease.Policy
+	records      map[scope.ID]lease.Record
+	leases       map[string]lease.Lease
+	sessions     map[string]lease.Session
+	waiters      map[string]waitqueue.Waiter
+	reservations map[string]reservation.Reservation
+	again        [][]scope.Scope // follow-up transactions that have not run yet
+	last         decide.Outcome  // of the last transaction
+	audit        []lease.Audit
+	refused      []decide.Refused
+	minted       int
+	paused       bool // expiry is paused
 }
 
 func newWorld() *world {
 	w := &world{
-		now:      now,
-		policies: map[scope.Scope]lease.Policy{},
-		records:  map[scope.ID]lease.Record{},
-		leases:   map[string]lease.Lease{},
-		sessions: map[string]lease.Session{},
-		waiters:  map[string]waitqueue.Waiter{},
+		now:          now,
+		policies:     map[scope.Scope]lease.Policy{},
+		records:      map[scope.ID]lease.Record{},
+		leases:       map[string]lease.Lease{},
+		sessions:     map[string]lease.Session{},
+		waiters:      map[string]waitqueue.Waiter{},
+		reservations: map[string]reservation.Reservation{},
 	}
 	w.decider = decide.Decider{Sealer: sealer, Aging: time.Minute, Policies: func(s scope.Scope) lease.Policy { return w.policies[s] }}
 	return w
@@ -86,21 +89,22 @@ func (w *world) buildFacts() lease.Facts {
 
 // runActions runs the actions in one transaction.
 func (w *world) runActions(actions ...decide.Action) []lease.Answer {
-	cmds := make([]decide.Command, len(actions))
-	for i, a := range actions {
-		cmds[i].Action = a
-	}
+	cmds := toCommands(actions)
 	needs := decide.Needs(cmds)
+	w.decider.Devices.AddLocks(&needs, cmds)
 	changes, out, err := w.decider.Run(w.buildFacts(), cmds, w.loadBatch(needs))
 	var wider *decide.MoreLocksError
 	if errors.As(err, &wider) {
-		needs.Scopes = append(needs.Scopes, wider.Scopes...)
+		w.decider.Devices.Widen(&needs, wider, false)
 		changes, out, err = w.decider.Run(w.buildFacts(), cmds, w.loadBatch(needs))
 	}
 	if err != nil {
 		panic(err)
 	}
 	w.applyChanges(changes)
+	for _, seen := range out.Devices {
+		w.decider.Devices.Free.Record(seen)
+	}
 	w.last = out
 	w.again = append(w.again, out.Again...)
 	w.audit = append(w.audit, changes.Audit...)
@@ -115,7 +119,18 @@ func (w *world) runActions(actions ...decide.Action) []lease.Answer {
 	return answers
 }
 
+func toCommands(actions []decide.Action) []decide.Command {
+	cmds := make([]decide.Command, len(actions))
+	for i, a := range actions {
+		cmds[i].Action = a
+	}
+	return cmds
+}
+
 func (w *world) applyChanges(c store.Changes) {
+	for _, r := range c.Reservations {
+		w.reservations[r.ID] = r
+	}
 	for _, r := range c.Scopes {
 		w.records[r.Scope.ID()] = r
 	}
@@ -132,14 +147,15 @@ func (w *world) applyChanges(c store.Changes) {
 
 func (w *world) loadBatch(b store.Batch) store.Loaded {
 	l := store.Loaded{
-		Now:        w.now,
-		Generation: 3,
-		Replayed:   map[int]store.Stored{},
-		Scopes:     map[scope.ID]lease.Record{},
-		Leases:     map[scope.ID][]lease.Lease{},
-		Sessions:   map[string]lease.Session{},
-		Waiters:    map[string]waitqueue.Waiter{},
-		Queues:     map[scope.ID]store.Queue{},
+		Now:          w.now,
+		Generation:   3,
+		Replayed:     map[int]store.Stored{},
+		Scopes:       map[scope.ID]lease.Record{},
+		Leases:       map[scope.ID][]lease.Lease{},
+		Sessions:     map[string]lease.Session{},
+		Waiters:      map[string]waitqueue.Waiter{},
+		Queues:       map[scope.ID]store.Queue{},
+		Reservations: map[scope.ID][]reservation.Reservation{},
 	}
 	for _, id := range b.Sessions {
 		if s, ok := w.sessions[id]; ok {
@@ -159,6 +175,7 @@ func (w *world) loadBatch(b store.Batch) store.Loaded {
 		id := sc.ID()
 		l.Scopes[id] = w.scopeRecord(sc)
 		l.Leases[id] = w.leasesOf(sc)
+		l.Reservations[id] = w.reservationsOf(sc)
 		for _, h := range l.Leases[id] {
 			if !h.IsKeep() {
 				l.Sessions[h.Session] = w.sessions[h.Session]
@@ -227,11 +244,28 @@ func (w *world) leasesOf(sc scope.Scope) []lease.Lease {
 	return out
 }
 
+func (w *world) listScopes() []scope.Scope {
+	return slices.SortedFunc(maps.Keys(w.policies), scope.Scope.Compare)
+}
+
+// reservationsOf lists the reservations of a scope that are alive.
+func (w *world) reservationsOf(sc scope.Scope) []reservation.Reservation {
+	var out []reservation.Reservation
+	for _, r := range w.reservations {
+		if r.On == sc.String() && r.State.Alive() {
+			out = append(out, r)
+		}
+	}
+	slices.SortFunc(out, func(a, b reservation.Reservation) int { return cmp.Compare(a.ID, b.ID) })
+	return out
+}
+
 // waitersOf lists the requests that wait for a scope, in order.
 func (w *world) waitersOf(sc scope.Scope) []waitqueue.Waiter {
+	isForScope := func(a waitqueue.ScopeRequest) bool { return a.Scope == sc }
 	var out []waitqueue.Waiter
 	for _, v := range w.waiters {
-		if v.State == waitqueue.Waiting && slices.Contains(v.Scopes(), sc) {
+		if v.State == waitqueue.Waiting && slices.ContainsFunc(v.ScopeRequests, isForScope) {
 			out = append(out, v)
 		}
 	}
@@ -241,6 +275,18 @@ func (w *world) waitersOf(sc scope.Scope) []waitqueue.Waiter {
 
 // submitRequest submits a request of a session. change may modify it first, or be nil.
 func (w *world) submitRequest(session string, wait time.Duration, change func(*waitqueue.Waiter), scopes ...waitqueue.ScopeRequest) (string, lease.Answer) {
+	var id string
+	request := w.buildRequest(session, wait, func(v *waitqueue.Waiter) {
+		if change != nil {
+			change(v)
+		}
+		id = v.ID
+	}, scopes...)
+	return id, w.runActions(request)[0]
+}
+
+// buildRequest returns the action of submitRequest.
+func (w *world) buildRequest(session string, wait time.Duration, change func(*waitqueue.Waiter), scopes ...waitqueue.ScopeRequest) decide.Action {
 	w.minted++
 	v := waitqueue.Waiter{
 		ID:            fmt.Sprintf("R%06d", w.minted),
@@ -258,7 +304,7 @@ func (w *world) submitRequest(session string, wait time.Duration, change func(*w
 	if change != nil {
 		change(&v)
 	}
-	return v.ID, w.runActions(decide.Submit(decide.Submission{Waiter: v, Nonce: "nonce-" + session, Wait: wait}))[0]
+	return decide.Submit(decide.Submission{Waiter: v, Nonce: "nonce-" + session, Wait: wait})
 }
 
 // submitWaiting submits a request for one unit of each scope, which may wait for an hour.
@@ -307,6 +353,18 @@ func (w *world) runFollowUps() {
 		w.runActions(w.last.FollowUp(next))
 	}
 	panic("the queues are served for ever")
+}
+
+// runFollowUpsTogether runs the follow-ups of each transaction as one batch.
+func (w *world) runFollowUpsTogether() {
+	for len(w.again) > 0 {
+		var batch []decide.Action
+		for _, scopes := range w.again {
+			batch = append(batch, w.last.FollowUp(scopes))
+		}
+		w.again = nil
+		w.runActions(batch...)
+	}
 }
 
 // listDueScopes returns the scopes that store.Due would list.

@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -40,12 +41,12 @@ func (l *FreeList) Inventory() *Inventory {
 	return l.inventory
 }
 
-// Offer offers the free devices of a queue. Do not call Record during a search.
-func (l *FreeList) Offer(queue scope.Scope) Offer {
+// ListCandidates returns free devices of a queue, among them all that match selector. Record changes the slice.
+func (l *FreeList) ListCandidates(queue scope.Scope, selector device.Selector) []*Device {
 	if l == nil {
-		return NewOffer(nil)
+		return nil
 	}
-	return l.byQueue[queue].listFitting
+	return l.byQueue[queue].narrowBySelector(selector)
 }
 
 // Has reports whether d is in the list.

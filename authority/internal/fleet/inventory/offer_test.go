@@ -57,7 +57,7 @@ func TestOffers_AgreeWithAScan(t *testing.T) {
 			}
 			selector := drawSelector(dice)
 			collect := func(o inventory.Offer) []*inventory.Device { return slices.Collect(o(selector)) }
-			require.Equal(t, collect(inventory.NewOffer(free)), collect(list.Offer(queue)), "seed %d: %s", seed, selector)
+			require.Equal(t, collect(inventory.NewOffer(free)), collect(inventory.NewOffer(list.ListCandidates(queue, selector))), "seed %d: %s", seed, selector)
 			require.Equal(t, collect(inventory.NewOffer(devices)), collect(inv.OfferPool(queue)), "seed %d: %s", seed, selector)
 		}
 	}

@@ -1,0 +1,228 @@
+package decide_test
+
+import (
+	"fmt"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// The store and the rules copy rows, so their allocations show their cost without a clock. This test is not parallel,
+// because the count includes all goroutines.
+func TestBursts_CostLessThanQuadratic(t *testing.T) {
+	// Each function prepares a burst of n jobs, and returns the step that is measured.
+	for name, prepare := range map[string]func(t *testing.T, w *world, n int) func(){
+		"shared sets behind a keep": func(t *testing.T, w *world, n int) func() {
+			db := w.addScope("db", 1)
+			return prepareSetsBehindKeep(t, w, n, func(int) scope.Scope { return db })
+		},
+		"different shared sets behind a keep": func(t *testing.T, w *world, n int) func() {
+			return prepareSetsBehindKeep(t, w, n, func(job int) scope.Scope { return w.addScope(fmt.Sprint("db-", job), 1) })
+		},
+		"shared jobs beside their keep": prepareJobsBesideKeep,
+		"a pool with a reservation":     preparePoolWithReservation,
+		"a pool in its grace":           preparePoolInGrace,
+		"claims and releases":           prepareClaimsAndReleases,
+		"any free device":               prepareDeviceRequests,
+		"waiters for any device":        prepareDeviceWaiters,
+	} {
+		t.Run(name, func(t *testing.T) {
+			measure := func(n int) float64 {
+				w := newWorld()
+				w.openSessions("a", "b")
+				run := prepare(t, w, n)
+				var before, after runtime.MemStats
+				runtime.ReadMemStats(&before)
+				run()
+				runtime.ReadMemStats(&after)
+				return float64(after.TotalAlloc - before.TotalAlloc)
+			}
+			growth := measure(300) / measure(30)
+			t.Logf("ten times the jobs allocate %.1f times as much", growth)
+			require.Less(t, growth, 20.0)
+		})
+	}
+}
+
+func TestServe_LeavesGrantsBeyondItsLimitToAFollowUp(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	w.openSessions("a", "b")
+	scopes := []scope.Scope{w.keepForBuild()}
+	for i := range 29 {
+		scopes = append(scopes, w.addScope(fmt.Sprint("db-", i), 1))
+	}
+	w.submitMany(120, "b", makeShared, always(scopes...))
+	queue := w.waitersOf(scopes[0])
+
+	w.runActions(decide.GiveBack(scopes[0], lease.GiveBackRequest{Session: "a", Nonce: "nonce-a", Lineage: "build"}), decide.Serve(scopes))
+	require.Equal(t, 67, len(w.leasesOf(scopes[0])), "2,010 leases")
+	require.False(t, w.scopeRecord(scopes[0]).DueAt.IsZero(), "the follow-up can be lost")
+	w.requireGrantsInOrder(t, scopes[0], queue)
+}
+
+// submitMany submits n requests of a session in one transaction.
+func (w *world) submitMany(n int, session string, change func(*waitqueue.Waiter), asksOf func(job int) []scope.Scope) {
+	var batch []decide.Action
+	for job := range n {
+		batch = append(batch, w.buildRequest(session, time.Hour, change, askOneUnitEach(asksOf(job)...)...))
+	}
+	w.runActions(batch...)
+}
+
+func always(scopes ...scope.Scope) func(int) []scope.Scope {
+	return func(int) []scope.Scope { return scopes }
+}
+
+func makeLive(v *waitqueue.Waiter) { v.Live = true }
+
+func makeShared(v *waitqueue.Waiter) { v.Options.Shared = true }
+
+// keepForBuild keeps a new scope for the lineage "build".
+func (w *world) keepForBuild() scope.Scope {
+	sc := w.addScope("api", 1)
+	_, a := w.submitWaiting("a", func(v *waitqueue.Waiter) { v.Lineage = "build" }, sc)
+	w.claimLease(*a.Lease)
+	release := decide.Release(sc, lease.ReleaseRequest{Ref: refOf(*a.Lease), Why: lease.Released})
+	w.runActions(decide.WithKeep(release, lease.KeepRequest{LeaseID: "keep", For: time.Hour}))
+	return sc
+}
+
+// requireGrantsInOrder runs the follow-ups. Then all requests of queue must hold sc, with rising epochs.
+func (w *world) requireGrantsInOrder(t *testing.T, sc scope.Scope, queue []waitqueue.Waiter) {
+	w.runFollowUpsTogether()
+	held := w.leasesOf(sc)
+	require.Len(t, held, len(queue))
+	for i, l := range held {
+		require.Equal(t, queue[i].Holder, l.Holder)
+	}
+}
+
+func prepareSetsBehindKeep(t *testing.T, w *world, n int, otherScopeOf func(job int) scope.Scope) func() {
+	sc := w.keepForBuild()
+	return func() {
+		w.submitMany(n, "b", makeShared, func(job int) []scope.Scope { return []scope.Scope{sc, otherScopeOf(job)} })
+		queue := w.waitersOf(sc)
+		require.Len(t, queue, n)
+		w.runActions(decide.GiveBack(sc, lease.GiveBackRequest{Session: "a", Nonce: "nonce-a", Lineage: "build"}))
+		w.requireGrantsInOrder(t, sc, queue)
+	}
+}
+
+func prepareJobsBesideKeep(t *testing.T, w *world, n int) func() {
+	sc := w.keepForBuild()
+	return func() {
+		w.submitMany(n, "b", func(v *waitqueue.Waiter) {
+			v.Options.Shared = true
+			v.IfKept = true
+			v.Lineage = "build/" + v.ID
+		}, always(sc))
+		require.Len(t, w.leasesOf(sc), n+1)
+	}
+}
+
+func preparePoolWithReservation(t *testing.T, w *world, n int) func() {
+	sc := w.addScope("pool", n)
+	_, a := w.submitRequest("a", 0, nil, waitqueue.ScopeRequest{Scope: sc, Units: n})
+	w.reservations["P"] = reservation.Reservation{
+		ID:        "P",
+		Kind:      reservation.Units,
+		On:        sc.String(),
+		Units:     1,
+		Hard:      true,
+		StartsAt:  w.now.Add(time.Hour),
+		ExpiresAt: w.now.Add(2 * time.Hour),
+		State:     reservation.Pending,
+	}
+	w.submitMany(n, "b", nil, always(sc))
+	queue := w.waitersOf(sc)
+	return func() {
+		w.releaseLease(*a.Lease)
+		w.requireGrantsInOrder(t, sc, queue)
+	}
+}
+
+func preparePoolInGrace(t *testing.T, w *world, n int) func() {
+	sc := w.addScope("pool", n)
+	w.submitMany(n, "a", makeLive, always(sc))
+	w.submitMany(n, "b", nil, always(sc))
+	queue := w.waitersOf(sc)
+	lost := w.sessions["a"]
+	lost.Grace = time.Hour
+	lost.ExpiresAt = w.now.Add(-time.Minute)
+	w.sessions["a"] = lost
+	return func() {
+		w.runActions(decide.Serve([]scope.Scope{sc}))
+		w.requireGrantsInOrder(t, sc, queue)
+	}
+}
+
+func prepareClaimsAndReleases(t *testing.T, w *world, n int) func() {
+	sc := w.addScope("api", 1)
+	w.submitMany(n, "a", makeShared, always(sc))
+	var claims, releases []decide.Action
+	for _, l := range w.leasesOf(sc) {
+		claims = append(claims, decide.Claim(sc, refOf(l)))
+		releases = append(releases, decide.Release(sc, lease.ReleaseRequest{Ref: refOf(l), Why: lease.Released}))
+	}
+	return func() {
+		w.runActions(claims...)
+		w.runActions(releases...)
+		require.Empty(t, w.leasesOf(sc))
+	}
+}
+
+// addLab adds n devices of one model, and returns their queue.
+func (w *world) addLab(n int) (queue scope.Scope, devices []*inventory.Device) {
+	var entries []inventory.Entry
+	for i := range n {
+		sc := w.addScopeOfKind(scope.Device, fmt.Sprint("board-", i), 1)
+		entries = append(entries, inventory.Entry{Scope: sc.String(), Labels: map[string]string{"model": "a"}})
+	}
+	devices, _ = inventory.Parse(entries)
+	lab := inventory.New(devices)
+	queue = lab.QueueOf(devices[0])
+	w.policies[queue] = policy
+	w.decider.Devices = decide.Devices{
+		Free:  inventory.NewFreeList(lab),
+		Rules: inventory.Rules{PolicyOf: w.decider.Policies, MayAcquire: func(string, scope.Scope) error { return nil }},
+	}
+	return queue, devices
+}
+
+func askAnyDevice(v *waitqueue.Waiter) {
+	v.Devices = []waitqueue.DeviceRequest{{Labels: "model=a", Lease: "L" + v.ID}}
+}
+
+func prepareDeviceRequests(t *testing.T, w *world, n int) func() {
+	queue, _ := w.addLab(n)
+	return func() {
+		w.submitMany(n, "a", askAnyDevice, always(queue))
+		require.Len(t, w.leases, n)
+	}
+}
+
+func prepareDeviceWaiters(t *testing.T, w *world, n int) func() {
+	queue, _ := w.addLab(n)
+	w.submitMany(n, "a", askAnyDevice, always(queue))
+	var releases []decide.Action
+	for _, l := range w.leases {
+		releases = append(releases, decide.Release(l.Scope, lease.ReleaseRequest{Ref: refOf(l), Why: lease.Released}))
+	}
+	w.submitMany(n, "b", askAnyDevice, always(queue))
+	require.Len(t, w.waitersOf(queue), n)
+	return func() {
+		w.runActions(releases...)
+		w.runFollowUpsTogether()
+		require.Empty(t, w.waitersOf(queue))
+	}
+}

@@ -1,0 +1,14 @@
+package decide
+
+// WithoutIndexes returns a Decider that gives each rule all leases of its scope.
+func (d Decider) WithoutIndexes() Decider {
+	d.readsAllHolders = true
+	return d
+}
+
+// WithoutFollowUps leaves out what only an index can ask for.
+func (o Outcome) WithoutFollowUps() Outcome {
+	o.Again = nil
+	o.wholeQueues = nil
+	return o
+}
