@@ -88,6 +88,7 @@ func (s *txDevices) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecid
 	}
 	offer := s.offerDevices(f, queue)
 	assigned := map[*inventory.Device]bool{} // to a waiter that will soon be granted
+	knownClosed := map[*inventory.Device]bool{}
 	line := s.newDeviceLine(f, waiting)
 	s.lastLine = line
 	var passed []passedWaiter
@@ -104,7 +105,7 @@ func (s *txDevices) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecid
 			addDevices(assigned, choice)
 		} else {
 			if !isSkipped(w) {
-				w = s.keepWaitingForDevices(f, line, w)
+				w = s.keepWaitingForDevices(f, line, w, knownClosed)
 			}
 			if w.State != waitqueue.Waiting || w.Parked != "" {
 				continue
@@ -214,7 +215,7 @@ func (s *txDevices) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, offer *de
 
 // keepWaitingForDevices handles a waiter that lacks a device, and returns its new state. With its candidates
 // locked, it parks a waiter whose devices are out of service, and refuses one whose devices are gone.
-func (s *txDevices) keepWaitingForDevices(f lease.Facts, line *inventory.Line, w waitqueue.Waiter) waitqueue.Waiter {
+func (s *txDevices) keepWaitingForDevices(f lease.Facts, line *inventory.Line, w waitqueue.Waiter, knownClosed map[*inventory.Device]bool) waitqueue.Waiter {
 	queue := w.ScopeRequests[0].Scope
 	detail := inventory.DescribeShortage(w)
 	if first, isFound := line.FindWaiterInWayOf(w); isFound {
@@ -229,7 +230,7 @@ func (s *txDevices) keepWaitingForDevices(f lease.Facts, line *inventory.Line, w
 		refused, _ := s.tx.lookupWaiter(w.ID)
 		return refused
 	}
-	if closed := s.checkDevicesOpen(f, w); closed != nil {
+	if closed := s.checkDevicesOpen(f, w, knownClosed); closed != nil {
 		s.tx.queues.answers[w.ID] = []lease.Answer{*closed}
 		return s.tx.storeParking(w, w.ParkClosed(queue, closed.Reason, closed.Detail))
 	}
@@ -332,17 +333,21 @@ func (s *txDevices) checkDevicesHere(f lease.Facts, w waitqueue.Waiter) *lease.A
 }
 
 // checkDevicesOpen returns the refusal of w if it needs a device that only an operator can open. All of
-// its candidates must be locked.
-func (s *txDevices) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
+// its candidates must be locked. knownClosed collects such devices, so that the next waiters can skip them.
+func (s *txDevices) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter, knownClosed map[*inventory.Device]bool) *lease.Answer {
 	var closed *inventory.Device
 	encloses := newEnclosureTest(w)
 	choice := inventory.Match(w.Devices, s.inventory.OfferPool(w.ScopeRequests[0].Scope), func(d *inventory.Device) bool {
+		if closed != nil && knownClosed[d] {
+			return false
+		}
 		if !s.known.MayUse(w, d) || f.CheckOwnedHere(d.Scope) != nil || s.isFullOf(d, encloses) {
 			return false
 		}
 		opens := s.tx.opensWithoutOperator(f, waitqueue.Waiter{ScopeRequests: []waitqueue.ScopeRequest{{Scope: d.Scope}}})
 		if !opens {
 			closed = cmp.Or(closed, d)
+			knownClosed[d] = true
 		}
 		return opens
 	})
