@@ -3,6 +3,7 @@ package decide_test
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
@@ -68,6 +70,30 @@ func TestServe_LeavesGrantsBeyondItsLimitToAFollowUp(t *testing.T) {
 	require.Equal(t, 67, len(w.leasesOf(scopes[0])), "2,010 leases")
 	require.False(t, w.scopeRecord(scopes[0]).DueAt.IsZero(), "the follow-up can be lost")
 	w.requireGrantsInOrder(t, scopes[0], queue)
+}
+
+func TestDevices_GoToTheFirstRequestsOfABatch(t *testing.T) {
+	t.Parallel()
+	const devices = 20
+	w := newWorld()
+	w.openSessions("a")
+	queue := w.addLab(devices)
+	w.submitMany(3*devices, "a", askAnyDevice, always(queue))
+
+	for round := range 3 {
+		var releases []decide.Action
+		var holders, want []string
+		for i, sc := range slices.DeleteFunc(w.listScopes(), device.IsQueue) {
+			held := w.leasesOf(sc)
+			require.Len(t, held, 1)
+			holders = append(holders, held[0].Holder.ID)
+			want = append(want, fmt.Sprint("run-", round*devices+i+1))
+			releases = append(releases, decide.Release(sc, lease.ReleaseRequest{Ref: refOf(held[0]), Why: lease.Released}))
+		}
+		require.ElementsMatch(t, want, holders)
+		w.runActions(releases...)
+		w.runFollowUpsTogether()
+	}
 }
 
 // submitMany submits n requests of a session in one transaction.
@@ -182,21 +208,21 @@ func prepareClaimsAndReleases(t *testing.T, w *world, n int) func() {
 }
 
 // addLab adds n devices of one model, and returns their queue.
-func (w *world) addLab(n int) (queue scope.Scope, devices []*inventory.Device) {
+func (w *world) addLab(n int) scope.Scope {
 	var entries []inventory.Entry
 	for i := range n {
 		sc := w.addScopeOfKind(scope.Device, fmt.Sprint("board-", i), 1)
 		entries = append(entries, inventory.Entry{Scope: sc.String(), Labels: map[string]string{"model": "a"}})
 	}
-	devices, _ = inventory.Parse(entries)
+	devices, _ := inventory.Parse(entries)
 	lab := inventory.New(devices)
-	queue = lab.QueueOf(devices[0])
+	queue := lab.QueueOf(devices[0])
 	w.policies[queue] = policy
 	w.decider.Devices = decide.Devices{
 		Free:  inventory.NewFreeList(lab),
 		Rules: inventory.Rules{PolicyOf: w.decider.Policies, MayAcquire: func(string, scope.Scope) error { return nil }},
 	}
-	return queue, devices
+	return queue
 }
 
 func askAnyDevice(v *waitqueue.Waiter) {
@@ -204,7 +230,7 @@ func askAnyDevice(v *waitqueue.Waiter) {
 }
 
 func prepareDeviceRequests(t *testing.T, w *world, n int) func() {
-	queue, _ := w.addLab(n)
+	queue := w.addLab(n)
 	return func() {
 		w.submitMany(n, "a", askAnyDevice, always(queue))
 		require.Len(t, w.leases, n)
@@ -212,7 +238,7 @@ func prepareDeviceRequests(t *testing.T, w *world, n int) func() {
 }
 
 func prepareDeviceWaiters(t *testing.T, w *world, n int) func() {
-	queue, _ := w.addLab(n)
+	queue := w.addLab(n)
 	w.submitMany(n, "a", askAnyDevice, always(queue))
 	var releases []decide.Action
 	for _, l := range w.leases {
