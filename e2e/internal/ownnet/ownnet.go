@@ -21,26 +21,43 @@ import (
 // process. It needs root, which CI must have.
 func Enter(t *testing.T) bool {
 	t.Helper()
+	output, isInside := rerun(t, "-test.run=^"+t.Name()+"$")
+	if !isInside {
+		t.Logf("%s", output)
+	}
+	return isInside
+}
+
+// EnterBenchmark is Enter for a benchmark that runs once. It shows the output of the inner process only after a failure.
+func EnterBenchmark(b *testing.B) bool {
+	b.Helper()
+	_, isInside := rerun(b, "-test.run=^$", "-test.bench=^"+b.Name()+"$", "-test.benchtime=1x")
+	return isInside
+}
+
+func rerun(t testing.TB, flags ...string) (output []byte, isInside bool) {
+	t.Helper()
 	const mark = "FORGEYARD_OWN_NETWORK"
 	if os.Getenv(mark) != "" {
 		out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput()
 		require.NoError(t, err, "%s", out)
-		return true
+		return nil, true
 	}
 	exectest.NeedRoot(t, "for network namespaces")
 	bin := fixture.Programs(t)
-	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=30m")
+	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), os.Args[0], append(flags, "-test.v", "-test.timeout=30m")...)
 	cmd.Env = append(os.Environ(), mark+"=1", cluster.EnvBin+"="+bin)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}
-	out, err := cmd.CombinedOutput()
-	t.Logf("%s", out)
-	require.NoError(t, err)
-	return false
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v:\n%s", err, output)
+	}
+	return output, false
 }
 
 // CoverFolders gives the test an empty /run, and copy-on-write views of some folders below the root. Call it
 // after Enter.
-func CoverFolders(t *testing.T, names ...string) {
+func CoverFolders(t testing.TB, names ...string) {
 	t.Helper()
 	require.NoError(t, unix.Mount("tmpfs", "/run", "tmpfs", 0, "mode=755"))
 	for _, name := range names {

@@ -2,7 +2,6 @@ package confine_test
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,20 +10,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/daemons"
 )
 
-const dockerHost = "unix:///run/engine.sock"
+const dockerHost = "unix://" + engineSocket
 
 func dockerPrograms() []string { return []string{"dockerd", "docker", "iptables"} }
 
-// prepareEngine keeps Docker's files and its firewall in the namespaces of the test. With cgroup v1, containers
-// stay under the memory limit of their caller if the engine does not find that controller.
-const prepareEngine = `mkdir -p /run/engine-data /etc/docker /opt/containerd
-mount -t tmpfs tmpfs /run/engine-data
-mount -t tmpfs tmpfs /etc/docker
-mount -t tmpfs tmpfs /opt/containerd
-umount /sys/fs/cgroup/memory 2>/dev/null || true
-ip6tables -t nat -A POSTROUTING -s fd00:d::/64 -o eth0 -j MASQUERADE
+// forwardIPv6 lets the containers of the network shop reach the servers.
+const forwardIPv6 = `ip6tables -t nat -A POSTROUTING -s fd00:d::/64 -o eth0 -j MASQUERADE
 echo 1 >/proc/sys/net/ipv6/conf/all/forwarding`
 
 // importImage makes an image that has nothing but what the machine mounts into it.
@@ -41,22 +35,10 @@ type engine struct {
 }
 
 func (m *machine) startDocker() *engine {
-	cgroup := fmt.Sprintf("forgeyard-test-%d", os.Getpid())
-	m.t.Cleanup(func() { // the kernel ends the containers after their engine
-		m.waitUntil("the cgroups of the containers are empty", func() bool {
-			return m.command("find", "/sys/fs/cgroup/", "-ignore_readdir_race", "-depth", "-type", "d", "-path", "*/"+cgroup+"*", "-delete").Run() == nil
-		})
-	})
-	m.run("sh", "-ec", prepareEngine)
-	e := &engine{m, m.start(cluster.Command{
-		Name:      "dockerd",
-		Path:      "dockerd",
-		Contained: true,
-		Args: []string{
-			"--host", dockerHost, "--data-root", "/run/engine-data", "--exec-root", "/run/engine", "--pidfile", "/run/engine.pid", "--cgroup-parent", "/" + cgroup,
-		},
-	})}
-	m.awaitLog(e.process, "API listen on")
+	m.run("sh", "-ec", daemons.PrepareDocker)
+	m.run("sh", "-ec", forwardIPv6)
+	e := &engine{m, m.start(daemons.DockerCommand(m.t))}
+	m.awaitLog(e.process, daemons.DockerReady)
 	m.run("sh", "-ec", importImage)
 	return e
 }

@@ -11,16 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/daemons"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
-const engineSocket = "/run/engine.sock"
-
-// importBox makes the image box, which has busybox.
-const importBox = `mkdir -p /run/box/bin /run/box/tmp
-cp "$(command -v busybox)" /run/box/bin/
-for program in sh sleep cat head true touch echo; do ln -s busybox "/run/box/bin/$program"; done
-tar -C /run/box -c . | docker import - box`
+const engineSocket = daemons.DockerSocket
 
 // enterEngine returns nil in the outer process. Only root and the group web may open the socket, so the sidecar
 // may not.
@@ -34,7 +29,7 @@ func enterEngine(t *testing.T, providers ...string) *engine {
 
 func (m *machine) startEngineWithApp() *engine {
 	e := m.startDocker()
-	e.run("sh", "-ec", importBox)
+	e.run("sh", "-ec", daemons.ImportBox)
 	e.run("chgrp", "web", engineSocket)
 	e.run("docker", "run", "--detach", "--name", "app", "--network", "none", "box", "sh", "-c", "echo up; exec sleep 3600")
 	return e

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/proctree"
+	"github.com/forgeyard/concurrency/e2e/internal/standin"
 	"github.com/forgeyard/concurrency/e2e/internal/unit"
 )
 
@@ -67,8 +67,8 @@ var runnerCount atomic.Int64
 // installRunnerFiles puts what runners need where the user ci can read it.
 func (m *machine) installRunnerFiles() {
 	m.run("cp", "-r", "../../../deploy/github-action", "../runners/testdata/worker.mjs", "/etc/forgeyard/ca.pem", "/srv")
-	out, err := exec.Command("go", "build", "-o", "/srv/gitlab-runner", "../../internal/gitlabrunner").CombinedOutput()
-	require.NoError(m.t, err, "%s", out)
+	_, err := standin.BuildGitLabRunner("/srv")
+	require.NoError(m.t, err)
 	m.run("chmod", "-R", "a+rX", "/srv")
 }
 

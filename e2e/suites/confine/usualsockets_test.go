@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/daemons"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
@@ -20,21 +21,13 @@ import (
 
 const postgresSocket = "/run/postgresql/.s.PGSQL.5432"
 
-// prepareLocalPostgres makes a database that knows its users only by the socket, as that of a package does.
-const prepareLocalPostgres = `install -d -o postgres -m 2775 /run/postgresql
-install -d -o postgres -m 700 /run/local-postgres
-ln -s "$(dirname "$(readlink /run/postgres-server)")" /run/postgres-bin
-cd /
-runuser -u postgres -- /run/postgres-bin/initdb --no-sync --auth peer /run/local-postgres
-printf "listen_addresses = ''\nunix_socket_directories = '/var/run/postgresql'\nfsync = off\n" >>/run/local-postgres/postgresql.conf`
-
 const createUsers = `create user ci superuser; create user root superuser; create table t (v text)`
 
 // enterMachineWithPostgres returns nil in the outer process. The server is stopped.
 func enterMachineWithPostgres(t *testing.T) *machine {
 	m := enterMachineWithoutProviders(t, []string{"runuser", "jq"})
 	if m != nil {
-		m.run("sh", "-ec", prepareLocalPostgres)
+		m.run("sh", "-ec", daemons.PreparePostgres)
 		stop := m.startLocalPostgres()
 		m.run("runuser", "-u", "postgres", "--", "psql", "-c", createUsers)
 		stop()
@@ -44,9 +37,8 @@ func enterMachineWithPostgres(t *testing.T) *machine {
 
 func (m *machine) startLocalPostgres() (stop func()) {
 	m.jobs++
-	args := []string{"--reuid=postgres", "--pdeathsig=QUIT", "/run/postgres-server", "-D", "/run/local-postgres"}
-	server := m.start(cluster.Command{Name: fmt.Sprint("local-postgres-", m.jobs), Path: "setpriv", Args: args})
-	m.awaitLog(server, "ready to accept")
+	server := m.start(daemons.PostgresCommand(fmt.Sprint("local-postgres-", m.jobs)))
+	m.awaitLog(server, daemons.PostgresReady)
 	stop = func() {
 		_ = server.Signal(syscall.SIGINT) // it may have ended
 		<-server.Gone()

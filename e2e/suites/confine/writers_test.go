@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/daemons"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
@@ -194,7 +195,7 @@ func enterMachineWithAllServers(t *testing.T) *machine {
 	m.run("sed", "-i", `s|rules: .*|rules: [{match: "acme/device:*", on_unclean_end: free}]|`, authorityConfig)
 	m.startAuthority()
 	m.joinSidecar(nil)
-	m.run("sh", "-ec", prepareLocalPostgres)
+	m.run("sh", "-ec", daemons.PreparePostgres)
 	m.startLocalPostgres()
 	m.run("runuser", "-u", "postgres", "--", "psql", "-c", createUsers)
 	m.startDocker()

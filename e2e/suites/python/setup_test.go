@@ -17,13 +17,14 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/pyclient"
 	"github.com/forgeyard/concurrency/e2e/internal/short"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
 const (
-	debianPython = "/usr/bin/python3"
-	clientDir    = "../../../sidecar/client/python"
+	debianPython = pyclient.DebianPython
+	clientDir    = pyclient.Source
 	board        = "acme/device:board-1"
 	// waitTimeout bounds every wait of these tests.
 	waitTimeout  = 2 * time.Minute
@@ -33,7 +34,7 @@ const (
 var (
 	scratch  string
 	required = os.Getenv("CI") == "true"
-	python   = sync.OnceValues(installClient)
+	python   = sync.OnceValues(func() (string, error) { return pyclient.Install(scratch) })
 	hasTools = sync.OnceValue(func() bool {
 		return exec.Command(debianPython, "-c", "import venv, xdist, pip, wheel; import importlib.util as u; assert u.find_spec('setuptools')").Run() == nil
 	})
@@ -55,24 +56,6 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(scratch)
 	fixture.Main(m)
-}
-
-// installClient returns a Python that has the client. It installs a copy, because pip builds in the folder.
-func installClient() (string, error) {
-	source, env := filepath.Join(scratch, "source"), filepath.Join(scratch, "env")
-	if err := os.CopyFS(source, os.DirFS(clientDir)); err != nil {
-		return "", err
-	}
-	installed := filepath.Join(env, "bin", "python")
-	for _, args := range [][]string{
-		{debianPython, "-m", "venv", "--system-site-packages", "--without-pip", env},
-		{installed, "-m", "pip", "--isolated", "install", "--no-index", "--no-build-isolation", "--no-cache-dir", source},
-	} {
-		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			return "", fmt.Errorf("%v: %w: %s", args, err, out)
-		}
-	}
-	return installed, os.RemoveAll(source)
 }
 
 func skipWithoutTools(t *testing.T) {

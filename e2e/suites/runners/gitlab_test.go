@@ -1,11 +1,8 @@
 package runners_test
 
 import (
-	"fmt"
 	"maps"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"sync"
@@ -14,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/forgeyard/concurrency/e2e/internal/standin"
 )
 
 // This file starts jobs under the stand-in for GitLab, e2e/internal/gitlabrunner.
@@ -53,11 +52,7 @@ var buildGitLabRunner = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	program := filepath.Join(dir, "gitlab-runner")
-	if out, err := exec.Command("go", "build", "-o", program, root+"e2e/internal/gitlabrunner").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the stand-in for GitLab: %w: %s", err, out)
-	}
-	return program, nil
+	return standin.BuildGitLabRunner(dir)
 })
 
 // oldCopy has the hidden job of 0.9, and the pipelines that the manual of 0.9 has printed for it. Users have copies of

@@ -1,9 +1,7 @@
 package runners_test
 
 import (
-	"encoding/json"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/fixture"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/internal/standin"
 )
 
 const (
@@ -286,33 +285,13 @@ func (j *job) awaitExit() bool {
 }
 
 // inputs are those of one use of the action or the component.
-type inputs map[string]string
+type inputs = standin.Inputs
 
 // startWorker runs the action and the scripts under the stand-in for GitHub's runner.
 func (j *job) startWorker(uses []inputs, scripts ...string) *job {
 	j.t.Helper()
-	folder := filepath.Join(j.deployDir, "github-action")
-	text, err := os.ReadFile(filepath.Join(folder, "action.yml"))
-	require.NoError(j.t, err)
-	var action struct {
-		Inputs map[string]struct{ Default string }
-	}
-	require.NoError(j.t, yaml.Unmarshal(text, &action))
-	complete := []inputs{}
-	for _, given := range uses {
-		all := inputs{}
-		for name, input := range action.Inputs {
-			all[name] = input.Default
-		}
-		maps.Copy(all, given)
-		require.Len(j.t, all, len(action.Inputs), "action.yml lacks one of %v", given)
-		complete = append(complete, all)
-	}
-	encoded, err := json.Marshal(complete)
-	require.NoError(j.t, err)
-	worker := absolutePath(j.t, "e2e/suites/runners/testdata/worker.mjs")
-	args := slices.Concat([]string{worker}, j.workerFlags, []string{folder, string(encoded)}, scripts)
-	return j.start(findProgram(j.t, "node"), args...)
+	args := standin.WorkerArgs(j.t, filepath.Join(j.deployDir, "github-action"), uses)
+	return j.start(findProgram(j.t, "node"), slices.Concat(args, j.workerFlags, scripts)...)
 }
 
 func (j *job) startAct(with inputs) *job {
