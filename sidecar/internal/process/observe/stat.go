@@ -39,11 +39,30 @@ func procDir(pid int) string { return "/proc/" + strconv.Itoa(pid) }
 func ReadStat(pid int) (Stat, error) { return readStatIn(procDir(pid), pid) }
 
 func readStatIn(dir string, id int) (Stat, error) {
-	text, err := os.ReadFile(dir + "/stat")
+	var buffer [maxStatBytes]byte
+	text, err := readShortFile(dir+"/stat", buffer[:])
 	if err != nil {
 		return Stat{}, fmt.Errorf("process %d: %w", id, err)
 	}
 	return parseStat(text, dir, id)
+}
+
+// maxStatBytes has room for the name, and for each field of a Stat with 20 digits.
+const maxStatBytes = 1024
+
+// readShortFile reads the start of a file in /proc with three system calls, where os.ReadFile makes ten. The sidecar
+// reads a stat for each ancestor of a caller.
+func readShortFile(path string, buffer []byte) ([]byte, error) {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &os.PathError{Op: "open", Path: path, Err: err}
+	}
+	defer unix.Close(fd)
+	size, err := unix.Read(fd, buffer)
+	if err != nil {
+		return nil, &os.PathError{Op: "read", Path: path, Err: err}
+	}
+	return buffer[:size], nil
 }
 
 func parseStat(text []byte, dir string, id int) (Stat, error) {

@@ -1,6 +1,10 @@
 package observe
 
 import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,4 +24,23 @@ func FuzzParseStat(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, Stat{PID: 7, Name: text, Parent: 2, Group: 3, Session: 4, StartTime: 600, state: "S", flags: 64, threads: 5}, stat)
 	})
+}
+
+func TestReadStatIn_HasRoomForTheLongestFields(t *testing.T) {
+	name := strings.Repeat("n", 64) // of a thread of the kernel
+	const largest = " 18446744073709551615"
+	dir := t.TempDir()
+	text := "4194304 (" + name + ") S" + strings.Repeat(largest, 50) + "\n"
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "stat"), []byte(text), 0o600))
+
+	stat, err := readStatIn(dir, 4194304)
+
+	require.NoError(t, err)
+	require.Equal(t, name, stat.Name)
+	require.Equal(t, uint64(18446744073709551615), stat.StartTime)
+}
+
+func TestReadStatIn_KeepsTheErrorOfAMissingProcess(t *testing.T) {
+	_, err := readStatIn(t.TempDir(), 7)
+	require.ErrorIs(t, err, fs.ErrNotExist)
 }
