@@ -37,6 +37,7 @@ func BenchmarkWayJobPytest(b *testing.B) {
 		Policy: map[string]any{"version": 1, "rules": []any{rule}},
 		More:   map[string]any{"devices": []any{board}},
 	}))
+	r.Env = append(r.Env, "PYTHONDONTWRITEBYTECODE=") // pytest would compile the plugin at each start
 	python, err := pyclient.Install(r.Dir)
 	require.NoError(b, err)
 	require.NoError(b, os.WriteFile(filepath.Join(r.Dir, "test_board.py"), []byte(boardTests), 0o600))
@@ -49,7 +50,7 @@ func BenchmarkWayJobPytest(b *testing.B) {
 	}
 	pytest := python + " -m pytest "
 	inRun := passes("forgeyard run --any model=imx8 -- " + pytest + "test_board.py::test_held")
-	inRun(1) // pytest compiles the plugin once
+	inRun(1) // compiles the plugin
 	compare(b, comparison{
 		name:         "pytest: n tests with a fixture inside a run",
 		sizes:        tenfold(20),
