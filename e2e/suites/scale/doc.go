@@ -4,6 +4,7 @@
 //
 // The benchmarks named Way time each way to use the product at two sizes, beside a plain baseline. They print a
 // table of their own, for docs/reference/performance.md. A new command, client or guard gets a row there.
+// Those named WayJob time what a job does under its lease. Most have the same work without Forgeyard as their baseline.
 //
 // A benchmark fails when a result is wrong, for example when a lease is lost. It does not fail when a
 // figure misses its target, because figures depend on the machine.
