@@ -19,7 +19,7 @@
 //     TestI11_AKillAtAnyCommitLosesNothingThatWasDurable). For a raw connection that may be a shared intent, which
 //     becomes unknown if the disk loses any of its connections (TestI4_ASharedIntentSurvivesAPowerLoss,
 //     TestI4_ASharedIntentCountsWithoutAProof). After a kill alone, exactly the open connections are unknown
-//     (TestBegin_ConnectionsShareASync).
+//     (TestBegin_ConnectionsShareASync, TestOpen_AddsNoConnectionAfterAKillInTheFirstSync).
 //   - An outcome survives the end of the process when AppendOutcomes has returned, which does not
 //     wait for a commit that runs (TestI11_AnAppendedOutcomeSurvivesAKill,
 //     TestAnOutcomeIsAppendedDuringACommit).

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -41,8 +42,8 @@ func (j *Journal) beginConnection(ctx context.Context, e effect.Effect) error {
 func (j *Journal) enqueueConnection(own *write) (shared *sharedintent.Intent, isDurable bool, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.full != nil {
-		return nil, false, j.full
+	if err := cmp.Or(j.err, j.full); err != nil {
+		return nil, false, err
 	}
 	if err := j.enqueueLocked(own); err != nil {
 		return nil, false, err
@@ -67,17 +68,18 @@ func (j *Journal) noteLogEnd() bool {
 	return j.log != nil && j.endNote.write(toLogEnd(j.log.End())) == nil
 }
 
-// updateEndNote follows each commit. The note exists only while it is needed, so that a killed sidecar rarely leaves one.
+// updateEndNote follows the write of each commit, and does not wait for its sync. The note exists only while it is
+// needed, so that a killed sidecar rarely leaves one. The caller holds logMu.
 func (j *Journal) updateEndNote() {
-	j.logMu.Lock()
-	defer j.logMu.Unlock()
 	j.mu.Lock()
 	isNeeded := !j.sharing.IsEmpty()
 	j.mu.Unlock()
-	if isNeeded {
-		j.noteLogEnd() // without the note, each connection waits for a sync
-	} else {
+	if !isNeeded {
 		j.endNote.remove()
+		return
+	}
+	if !j.noteLogEnd() { // a shared intent would save no sync, and a kill would make it unknown
+		j.endSharedIntents(j.sharing.EndAll)
 	}
 }
 

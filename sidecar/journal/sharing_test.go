@@ -28,6 +28,8 @@ type sharingJournal struct {
 	commits atomic.Int64
 	failure atomic.Value // the syscall.Errno of each commit, unless it is 0
 	moved   chan error
+	// failsLate lets each commit fail after it has written.
+	failsLate atomic.Bool
 }
 
 // startSharing takes "" for a path in a new folder.
@@ -45,7 +47,11 @@ func startSharing(t *testing.T, path string) *sharingJournal {
 		if errno := s.failure.Load().(syscall.Errno); errno != 0 {
 			return errno
 		}
-		return commit()
+		err := commit()
+		if s.failsLate.Load() {
+			return syscall.EIO
+		}
+		return err
 	}
 	watched.Move = func(move func() error) error {
 		err := move()
@@ -165,6 +171,18 @@ func TestBegin_SyncsEachConnectionWithoutANote(t *testing.T) {
 	s.upload("first")
 	s.upload("second")
 	require.EqualValues(t, 2, s.commits.Load())
+
+	s.kill()
+	require.Empty(t, listUnsettled(open(t, s.cfg)), "no connection was open")
+}
+
+func TestOpen_AddsNoConnectionAfterAKillInTheFirstSync(t *testing.T) {
+	t.Parallel()
+	s := startSharing(t, "")
+	s.failsLate.Store(true)
+	require.ErrorIs(t, s.Begin(t.Context(), connection("first")), journal.ErrFailed)
+	s.kill()
+	require.Equal(t, map[string]effect.State{"first": effect.Unknown}, listUnsettled(open(t, s.cfg)))
 }
 
 func TestBegin_RefusesAConnectionAfterAFailedSync(t *testing.T) {
@@ -175,6 +193,8 @@ func TestBegin_RefusesAConnectionAfterAFailedSync(t *testing.T) {
 		s.failure.Store(errno)
 		require.ErrorIs(t, s.Flush(t.Context()), want)
 		require.ErrorIs(t, s.Begin(t.Context(), connection("second")), want)
+		_, isKept := s.Get("second")
+		require.False(t, isKept, "a job that retries would fill the memory")
 	}
 }
 

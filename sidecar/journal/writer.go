@@ -91,9 +91,6 @@ func (j *Journal) writePending(last bool) {
 		j.markFailed(err)
 		err = fmt.Errorf("%w: %w", ErrFailed, err)
 	}
-	if err == nil {
-		j.updateEndNote()
-	}
 	for _, w := range batch {
 		if w.done != nil {
 			w.done <- err
@@ -118,6 +115,7 @@ func (j *Journal) commitBatch(batch []*write, toStore bool) error {
 		}
 		if err == nil {
 			markWritten(batch)
+			j.updateEndNote()
 		}
 		return err
 	})
@@ -141,6 +139,7 @@ func (j *Journal) commitToLog(batch []*write) error {
 	if err != nil {
 		return err
 	}
+	j.updateEndNote()
 	return j.log.SyncUnlocked(&j.logMu)
 }
 

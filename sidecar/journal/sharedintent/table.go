@@ -63,7 +63,7 @@ func (t *Table) EndUnused() []effect.Effect {
 	return ends
 }
 
-// EndAll is EndUnused for an orderly stop.
+// EndAll is EndUnused for an orderly stop, or for a journal that can leave no proof.
 func (t *Table) EndAll() []effect.Effect {
 	return t.endIf(func(*Intent) bool { return true })
 }
