@@ -85,6 +85,8 @@ func (e Effect) describeCause() string {
 		return write + " did not end cleanly, so its work may still be running"
 	case e.HasUnansweredWrite():
 		return "an HTTP write on " + write + " got no response, so it may have been applied"
+	case e.WasCutByStop() && e.Reason == ReasonRecordsLost:
+		return write + " stands for the job's last ones there: a crash or a disk failure may have lost their records, and their work may still be running"
 	case e.WasCutByStop():
 		return write + " was cut when the sidecar stopped or crashed, so its work may still be running"
 	case e.hasCause(CauseContainer):

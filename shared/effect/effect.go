@@ -147,6 +147,10 @@ const (
 // as that of a refusal is. It only chooses the words of a message.
 const ReasonWriteCut = "http-write-cut"
 
+// ReasonRecordsLost is the Reason of an effect with CauseConnectionCut that stands for the last connections to its
+// address. It is a code, like ReasonWriteCut.
+const ReasonRecordsLost = "last-connections-may-be-unrecorded"
+
 // ReasonLinkDown is the Reason of the command of a job with --via that has not reported its end. It is a code, like
 // ReasonWriteCut, and only chooses the words of a message.
 const ReasonLinkDown = "ssh-link-down"

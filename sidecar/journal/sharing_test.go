@@ -16,7 +16,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/sidecar/journal"
-	"github.com/forgeyard/concurrency/sidecar/journal/sharedintent"
 )
 
 // sharingJournal is a journal whose connections share syncs, and whose clock stands.
@@ -120,7 +119,7 @@ func requireOneLostConnection(t *testing.T, j *journal.Journal) {
 	require.Equal(t, effect.Unknown, left[0].State)
 	require.Equal(t, "connect web1:22", left[0].Operation)
 	require.Equal(t, effect.CauseConnectionCut, left[0].UnknownCause)
-	require.Equal(t, sharedintent.LostReason, left[0].Reason)
+	require.Contains(t, left[0].DescribeUnknown(), "ssh to web1 stands for the job's last ones there")
 	_, unknown := j.Counts("L")
 	require.Equal(t, 1, unknown)
 }

@@ -8,9 +8,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
-// LostReason is the reason of a shared intent that has become unknown.
-const LostReason = "the machine or its disk failed while the job made connections to this address, so the last ones may have no record"
-
 // Intent stands for the connections whose own intents may not be on disk.
 type Intent struct {
 	Record effect.Effect
@@ -103,7 +100,7 @@ func Recover(record effect.Effect, isLogWhole bool, now time.Time) effect.Effect
 	record.IsSharedIntent = false
 	record.State = effect.Unknown
 	record.UnknownCause = effect.CauseConnectionCut
-	record.Reason = LostReason
+	record.Reason = effect.ReasonRecordsLost
 	record.SettledAt = now
 	return record
 }
