@@ -58,18 +58,55 @@ func TestBursts_CostLessThanQuadratic(t *testing.T) {
 func TestServe_LeavesGrantsBeyondItsLimitToAFollowUp(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	w.openSessions("a", "b")
-	scopes := []scope.Scope{w.keepForBuild()}
-	for i := range 29 {
-		scopes = append(scopes, w.addScope(fmt.Sprint("db-", i), 1))
-	}
-	w.submitMany(120, "b", makeShared, always(scopes...))
+	scopes, letStart := w.queueWideSets()
 	queue := w.waitersOf(scopes[0])
 
-	w.runActions(decide.GiveBack(scopes[0], lease.GiveBackRequest{Session: "a", Nonce: "nonce-a", Lineage: "build"}), decide.Serve(scopes))
+	w.runActions(letStart...)
 	require.Equal(t, 67, len(w.leasesOf(scopes[0])), "2,010 leases")
 	require.False(t, w.scopeRecord(scopes[0]).DueAt.IsZero(), "the follow-up can be lost")
 	w.requireGrantsInOrder(t, scopes[0], queue)
+}
+
+func TestServe_LetsNobodyPassTheWaiterAtItsLimit(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	scopes, letStart := w.queueWideSets()
+
+	late := w.buildRequest("a", time.Hour, makeShared, askOneUnitEach(scopes[0])...)
+	answers := w.runActions(append(letStart, late)...)
+	require.Equal(t, lease.Queued, answers[len(letStart)].Code)
+}
+
+func TestServe_GrantsAnotherScopeBeyondItsLimit(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	_, letStart := w.queueWideSets()
+	other := w.addScope("other", 1)
+	_, held := w.submitWaiting("a", nil, other)
+	w.submitWaiting("a", nil, other)
+
+	release := decide.Release(other, lease.ReleaseRequest{Ref: refOf(*held.Lease), Why: lease.Released})
+	w.runActions(append(letStart, release)...)
+	require.Empty(t, w.waitersOf(other))
+}
+
+// queueWideSets queues more leases behind a keep than one transaction grants. The policies let others pass the sets.
+func (w *world) queueWideSets() (scopes []scope.Scope, letStart []decide.Action) {
+	w.openSessions("a", "b")
+	scopes = []scope.Scope{w.keepForBuild()}
+	for i := range 29 {
+		scopes = append(scopes, w.addScope(fmt.Sprint("db-", i), 1))
+	}
+	for sc, p := range w.policies {
+		p.PassFor = time.Hour
+		w.policies[sc] = p
+	}
+	w.submitMany(120, "b", func(v *waitqueue.Waiter) {
+		makeShared(v)
+		w.copyPassFor(v)
+	}, always(scopes...))
+	giveBack := decide.GiveBack(scopes[0], lease.GiveBackRequest{Session: "a", Nonce: "nonce-a", Lineage: "build"})
+	return scopes, []decide.Action{giveBack, decide.Serve(scopes)}
 }
 
 func TestDevices_GoToTheFirstRequestsOfABatch(t *testing.T) {

@@ -3,6 +3,7 @@ package decide
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -35,11 +36,10 @@ func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 		return waitqueue.Stays
 	}
 	w, refusal := s.parkOrUnpark(f, w)
-	isTxFull := s.queues.grants >= maxGrantsPerTx && !s.queues.newRequests[w.ID]
 	switch {
 	case w.Parked != "":
 		return waitqueue.Passes
-	case refusal == nil && isTxFull:
+	case refusal == nil && s.isTxFullFor(w):
 		return s.leaveToFollowUp(w)
 	case refusal == nil && s.areEarlierWaitersLoaded(w) && !s.devices.namesDeferredDevice(w):
 		s.grantAllScopes(f, w)
@@ -53,6 +53,20 @@ func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 	}
 	s.queues.answers[w.ID] = []lease.Answer{*refusal}
 	return waitqueue.Stays
+}
+
+// isTxFullFor reports whether w has to wait for a follow-up. Each scope gets its first grant, so that a burst does
+// not hold up the waiters of other scopes.
+func (s *txState) isTxFullFor(w waitqueue.Waiter) bool {
+	if s.queues.grants < maxGrantsPerTx || s.queues.newRequests[w.ID] {
+		return false
+	}
+	return slices.ContainsFunc(w.Scopes(), s.hasGranted)
+}
+
+// hasGranted reports whether this transaction has granted a locked scope.
+func (s *txState) hasGranted(sc scope.Scope) bool {
+	return s.scopeRecord(sc).Epoch > s.loaded.Scopes[s.scopeID(sc)].Epoch
 }
 
 // areAllScopesLocked reports whether everything that w asks for was locked by this

@@ -126,8 +126,7 @@ func (s *txState) requestWholeQueues() []scope.Scope {
 	for sc, x := range s.indexes {
 		id := s.scopeID(sc)
 		loaded := slices.Concat(s.loaded.Queues[id].Next, s.loaded.Queues[id].Parked)
-		hasGranted := s.scopeRecord(sc).Epoch > s.loaded.Scopes[id].Epoch
-		isUnderWay := s.queues.dueNow[id] && (hasGranted || len(loaded) > 2*store.Heads)
+		isUnderWay := s.queues.dueNow[id] && (s.hasGranted(sc) || len(loaded) > 2*store.Heads)
 		if !isUnderWay || !isWholeQueueCheaper(x, s.scopeRecord(sc).Queued) {
 			continue
 		}

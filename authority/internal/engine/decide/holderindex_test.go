@@ -153,6 +153,7 @@ func (r *randomCrowd) drawRequest(sc scope.Scope) decide.Action {
 		asks[0].Reservation = pickOne(r.dice, reserved...).ID
 	}
 	return r.buildRequest(pickOne(r.dice, "a", "b", "c", "d"), pickOne(r.dice, 0, 10*time.Second, time.Hour), func(v *waitqueue.Waiter) {
+		r.copyPassFor(v)
 		v.Live = r.dice.IntN(4) > 0
 		v.Options.Shared = sc != r.pool && r.dice.IntN(10) > 0
 		v.Lineage = pickOne(r.dice, "", "build", "build/"+v.ID, "build/"+v.ID, v.ID)
