@@ -14,18 +14,17 @@ import (
 
 const (
 	// queueHeads is the beginning of one queue; its cost does not grow with the queue.
-	queueHeads = `SELECT w.body FROM place p JOIN waiter w ON w.id = p.waiter
+	queueHeads = `SELECT p.waiter FROM place p
 		WHERE p.scope_id = ? AND p.standing <> 'past' AND p.standing = ? ORDER BY p.order_at, p.waiter LIMIT ?`
-	wholeQueue = `SELECT w.body FROM place p JOIN waiter w ON w.id = p.waiter
-		WHERE p.scope_id = ? AND p.standing <> 'past' ORDER BY p.order_at, p.waiter`
+	wholeQueue = `SELECT p.waiter FROM place p WHERE p.scope_id = ? AND p.standing <> 'past' ORDER BY p.order_at, p.waiter`
 )
 
 // overdueWaiters selects the waiters of one queue whose wait or session has expired.
-const overdueWaiters = `SELECT w.body FROM (
+const overdueWaiters = `SELECT o.waiter FROM (
 		SELECT p.waiter, p.order_at FROM place p WHERE p.standing <> 'past' AND p.wait_until <= :now AND p.scope_id = :scope
 		UNION SELECT p.waiter, p.order_at FROM session s JOIN place p ON p.session = s.id AND p.standing <> 'past'
 		 WHERE p.scope_id = :scope AND (s.ended <> '' OR s.expires_at <= :now OR s.expires_at > :now + :far)) o
-	JOIN waiter w ON w.id = o.waiter ORDER BY o.order_at, o.waiter LIMIT :most`
+	ORDER BY o.order_at, o.waiter LIMIT :most`
 
 // lineageAncestors lists the operations that wait and are a part of others, each with itself
 // and all of those: what lease.Wholes says.
@@ -52,14 +51,8 @@ func queryWaiters(ctx context.Context, q querier, query string, args ...any) ([]
 
 // loadQueues reads the named waiters, the queues, and the candidates for a deadlock cycle.
 func (s *Store) loadQueues(ctx context.Context, tx querier, b store.Batch, l *store.Loaded) error {
-	for _, id := range b.Waiters {
-		named, err := queryWaiters(ctx, tx, waiterByID, id)
-		if err != nil {
-			return err
-		}
-		for _, w := range named {
-			l.Know(w)
-		}
+	if err := loadWaiters(ctx, tx, b.Waiters, l); err != nil {
+		return err
 	}
 	for id, rec := range l.Scopes {
 		if rec.Queued == 0 {
@@ -72,13 +65,38 @@ func (s *Store) loadQueues(ctx context.Context, tx querier, b store.Batch, l *st
 	return loadDeadlockCandidates(ctx, tx, b, l)
 }
 
+// loadWaiters skips those that are loaded already, because a set is in many queues.
+func loadWaiters(ctx context.Context, tx querier, ids []string, l *store.Loaded) error {
+	for _, id := range ids {
+		if _, isLoaded := l.Waiters[id]; isLoaded {
+			continue
+		}
+		found, err := queryWaiters(ctx, tx, waiterByID, id)
+		if err != nil {
+			return err
+		}
+		for _, w := range found {
+			l.Know(w)
+		}
+	}
+	return nil
+}
+
 func (s *Store) loadQueue(ctx context.Context, tx querier, b store.Batch, id scope.ID, l *store.Loaded) error {
 	put := func(late bool, query string, args ...any) error {
-		found, err := queryWaiters(ctx, tx, query, args...)
-		for _, w := range found {
-			l.Stand(id, w, late)
+		waiters, err := queryRows(ctx, tx, sqlread.ScanValue[string], query, args...)
+		if err != nil {
+			return err
 		}
-		return err
+		if err := loadWaiters(ctx, tx, waiters, l); err != nil {
+			return err
+		}
+		for _, waiter := range waiters {
+			if w, exists := l.Waiters[waiter]; exists {
+				l.Stand(id, w, late)
+			}
+		}
+		return nil
 	}
 	if slices.ContainsFunc(b.Whole, func(s scope.Scope) bool { return s.ID() == id }) { // the overdue ones are part of it
 		return put(false, wholeQueue, id[:])
