@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -87,6 +88,10 @@ func (s *Sessions) serveSession(ctx context.Context, messages messageStream) err
 		messages:  messages,
 		responses: outbox.New[*pb.DownFrame](),
 		permits:   make(chan struct{}, maxOutstanding),
+
+		backlog:        outbox.New[*pb.UpFrame](),
+		backlogBytes:   semaphore.NewWeighted(maxBacklogBytes),
+		backlogPermits: make(chan struct{}, maxOutstanding-heartbeatPermits),
 	}
 	defer func() {
 		if st.unregister != nil {

@@ -9,9 +9,11 @@ import (
 	"slices"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
@@ -31,8 +33,12 @@ import (
 
 // Bounds of one stream.
 const (
-	maxOutstanding   = 1024 // requests without a response; beyond it, reading stops
+	maxOutstanding   = 1024 // requests without a response; further ones wait in the backlog
 	maxResponseBatch = 256  // responses in one message
+	heartbeatPermits = 16   // of maxOutstanding, which no other request can take
+
+	maxBacklogBytes = 16 << 20 // beyond it, reading stops
+	frameOverhead   = 256      // bytes that a decoded frame takes beyond its size
 )
 
 type messageStream = tunnel.Stream[pb.OpenResponse, pb.OpenRequest]
@@ -48,6 +54,11 @@ type stream struct {
 	nonce          string
 	joinGeneration epoch.Generation // the one in force when it registered
 	unregister     func()           // removes the node from the connections; nil until it has registered
+
+	// Heartbeats pass the backlog, so that the claims or releases of thousands of leases do not delay them.
+	backlog        *outbox.Box[*pb.UpFrame]
+	backlogBytes   *semaphore.Weighted
+	backlogPermits chan struct{} // one per request from the backlog, until it has its response
 
 	responses *outbox.Box[*pb.DownFrame]
 	permits   chan struct{}   // one per outstanding request
@@ -70,7 +81,7 @@ func (s *stream) run(ctx context.Context) error {
 	wrote := make(chan error, 1)
 	read := make(chan error, 1)
 	go func() { wrote <- s.writeLoop() }()
-	go func() { read <- s.readLoop(ctx) }()
+	go func() { read <- s.readAndDispatch(ctx) }()
 	var err error
 	select {
 	case err = <-read:
@@ -170,6 +181,43 @@ func (s *stream) pushNews(news *pb.News) bool {
 	return s.responses.Len() < maxOutstanding && s.responses.Put(&pb.DownFrame{Body: &pb.DownFrame_News{News: news}})
 }
 
+// readAndDispatch returns when all frames that were read are dispatched, or one of them has failed.
+func (s *stream) readAndDispatch(ctx context.Context) error {
+	read := make(chan error, 1)
+	go func() {
+		defer s.backlog.Close()
+		read <- s.readLoop(ctx)
+	}()
+	for batch := s.backlog.Take(nil); len(batch) > 0; batch = s.backlog.Take(batch) {
+		for _, f := range batch {
+			select {
+			case s.backlogPermits <- struct{}{}:
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+			s.backlogBytes.Release(weighFrame(f))
+			if err := s.dispatchFrame(ctx, f); err != nil {
+				return err
+			}
+		}
+	}
+	return <-read
+}
+
+// acceptFrame dispatches a heartbeat, and adds any other frame to the backlog. It blocks while that is full.
+func (s *stream) acceptFrame(ctx context.Context, f *pb.UpFrame) error {
+	if f.GetHeartbeat() != nil {
+		return s.dispatchFrame(ctx, f)
+	}
+	if s.backlogBytes.Acquire(ctx, weighFrame(f)) != nil {
+		return context.Cause(ctx)
+	}
+	s.backlog.Put(f)
+	return nil
+}
+
+func weighFrame(f *pb.UpFrame) int64 { return int64(proto.Size(f) + frameOverhead) }
+
 // readLoop runs until the sidecar half-closes. The first frame registers.
 func (s *stream) readLoop(ctx context.Context) error {
 	for first := true; ; {
@@ -191,7 +239,7 @@ func (s *stream) readLoop(ctx context.Context) error {
 				}
 				continue
 			}
-			if err := s.dispatchFrame(ctx, f); err != nil {
+			if err := s.acceptFrame(ctx, f); err != nil {
 				return err
 			}
 		}
@@ -243,6 +291,9 @@ func (s *stream) newResponder(ctx context.Context, f *pb.UpFrame) func(answer *p
 	traced := s.startSpan(ctx, f)
 	return func(answer *pb.DownFrame) {
 		defer s.inFlight.Done()
+		if f.GetHeartbeat() == nil {
+			<-s.backlogPermits
+		}
 		traced(answer)
 		if answer != nil {
 			answer.Seq = f.GetSeq()
