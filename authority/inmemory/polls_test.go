@@ -41,3 +41,20 @@ func TestWaiting_ReadsManyHoldersOnlyOnceInAPause(t *testing.T) {
 		})
 	}
 }
+
+func TestWaiting_ReadsTheQueuesOfManySetsOnlyOnceInAPause(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	s := w.register(w.start(inmemory.Config{}), "runner")
+	for range 52 {
+		s.acquire(time.Hour, "api", "db", "web")
+	}
+	isBrief := func() bool {
+		place, err := s.at.Nodes.Waiting(t.Context(), s.caller, s.id, s.set().Waiters[0].ID)
+		require.NoError(t, err)
+		return place.IsBrief
+	}
+
+	require.False(t, isBrief())
+	require.True(t, isBrief())
+}

@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -101,6 +102,7 @@ func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter)
 	if w.State != waitqueue.Waiting {
 		return p, nil
 	}
+	var longest scope.Scope
 	for _, a := range w.ScopeRequests {
 		ahead, nearest, err := c.cfg.Store.Ahead(ctx, a.Scope, w.Key(), coordinator.MostAhead, shownAhead)
 		if err != nil {
@@ -109,6 +111,7 @@ func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter)
 		if ahead+1 <= p.Position {
 			continue
 		}
+		longest = a.Scope
 		p.Position, p.Ahead = ahead+1, nil
 		for _, first := range nearest {
 			why := explainServedFirst(first, w)
@@ -119,7 +122,7 @@ func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter)
 		}
 	}
 	c.nameJobForSeveralDevices(&p)
-	mayRead, err := c.mayReadHolders(ctx, w)
+	mayRead, err := c.mayReadHolders(ctx, w, cmp.Or(w.ParkedBy, longest))
 	if err != nil || !mayRead {
 		p.IsBrief = true
 		return p, err
@@ -128,29 +131,35 @@ func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter)
 }
 
 const (
-	manyHolders    = 100
-	pausePerHolder = 2 * time.Millisecond
+	manyRows    = 100
+	pausePerRow = 2 * time.Millisecond
 )
 
-// mayReadHolders spaces out the polls in one queue that would read many holders. If each of many waiters read
+// mayReadHolders spaces out the polls in one queue that would read many rows. If each of many waiters read
 // them all, no connection of the store would be left for the sweeper.
-func (c *Coordinator) mayReadHolders(ctx context.Context, w waitqueue.Waiter) (bool, error) {
-	queue := w.ScopeRequests[0].Scope
+func (c *Coordinator) mayReadHolders(ctx context.Context, w waitqueue.Waiter, queue scope.Scope) (bool, error) {
 	if !c.holderReads.tryPause(queue, c.cfg.Engine.StoreNow(), 0) {
 		return false, nil
 	}
-	holders := 0
+	rows := 0
+	if w.IsSet() { // its forecast reads the queue of each scope, and the others may be as long as this one
+		waiters, err := c.cfg.Store.CountWaiters(ctx, store.WaiterFilter{Scope: queue})
+		if err != nil {
+			return false, err
+		}
+		rows = (waiters - 1) * (len(w.ScopeRequests) - 1)
+	}
 	for _, a := range w.ScopeRequests {
 		n, err := c.cfg.Store.CountLeases(ctx, store.LeaseFilter{Scope: a.Scope})
 		if err != nil {
 			return false, err
 		}
-		holders += n
+		rows += n
 	}
-	if holders < manyHolders {
+	if rows < manyRows {
 		return true, nil
 	}
-	return c.holderReads.tryPause(queue, c.cfg.Engine.StoreNow(), time.Duration(holders)*pausePerHolder), nil
+	return c.holderReads.tryPause(queue, c.cfg.Engine.StoreNow(), time.Duration(rows)*pausePerRow), nil
 }
 
 // scopePauses has the time until which something is paused for a scope.
