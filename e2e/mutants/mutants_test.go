@@ -47,6 +47,7 @@ func everyMutant() []mutant {
 	return slices.Concat(
 		all(), core(), featureGuards(), graceGuards(), restartGuards(), gatedGuards(), keepAliveGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(), stopRules(),
 		sharedIntentGuards(),
+		burstGuards(),
 		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
 		timedBlockGuards(), interruptionGuards(), renewalGuards(), stepStopGuards(), sharedGuards(), remoteGuards(),
 		sharedKeepGuards(),

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 )
 
 func TestHolderIndex_DecidesAsOnAllLeases(t *testing.T) {
@@ -27,10 +28,24 @@ func TestHolderIndex_DecidesAsOnAllLeases(t *testing.T) {
 		b.silenceHolders(time.Hour)
 		return b
 	}
+	reservedPoolInGrace := func(t *testing.T) *testbed {
+		b := inGrace(setupWithFullPool(t, 30, lease.FreeAfter))
+		b.c.Reservations = []reservation.Reservation{{
+			ID:        "P",
+			Kind:      reservation.Units,
+			On:        b.c.Scope.Scope.String(),
+			Units:     5,
+			StartsAt:  b.facts.Now.Add(-time.Minute),
+			ExpiresAt: b.facts.Now.Add(time.Hour),
+			State:     reservation.Active,
+		}}
+		return b
+	}
 	for name, setup := range map[string]func(*testing.T) *testbed{
 		"a pool with gaps":             poolWithGaps,
 		"a lowered capacity":           loweredPool,
 		"a full pool in grace":         func(t *testing.T) *testbed { return inGrace(setupWithFullPool(t, 30, lease.FreeAfter)) },
+		"a reserved pool in grace":     reservedPoolInGrace,
 		"shared near the limit":        func(t *testing.T) *testbed { return setupWithSharedHolders(t, sharedLimit-5) },
 		"shared at the limit in grace": func(t *testing.T) *testbed { return inGrace(setupWithSharedHolders(t, sharedLimit)) },
 	} {

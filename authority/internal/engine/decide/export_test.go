@@ -12,3 +12,6 @@ func (o Outcome) WithoutFollowUps() Outcome {
 	o.wholeQueues = nil
 	return o
 }
+
+// MayUseShortCase reports whether the rule of a can be given only some leases of its scope.
+func (a Action) MayUseShortCase() bool { return a.onlyLease != "" }

@@ -34,6 +34,13 @@ func TestHolderIndex_ChangesNoDecisionOfRandomBatches(t *testing.T) {
 	}
 }
 
+func TestHolderIndex_IsNotUsedForAKeep(t *testing.T) {
+	t.Parallel()
+	release := decide.Release(newWorld().addScope("pool", 2), lease.ReleaseRequest{Ref: lease.Ref{Lease: "L"}})
+	require.True(t, release.MayUseShortCase())
+	require.False(t, decide.WithKeep(release, lease.KeepRequest{}).MayUseShortCase())
+}
+
 func (w *world) requireSameWithoutIndexes(t *testing.T, batch []decide.Action) {
 	cmds := toCommands(batch)
 	needs := decide.Needs(cmds)
@@ -118,7 +125,15 @@ func (r *randomCrowd) drawAction() decide.Action {
 	if roll < 140 {
 		return decide.Claim(sc, refOf(l))
 	}
-	release := decide.Release(sc, lease.ReleaseRequest{Ref: refOf(l), Why: lease.Released})
+	if roll < 143 {
+		return decide.ForceRelease(sc, lease.ForceReleaseRequest{Epoch: l.Epoch, Actor: "person:kim", Reason: "stuck"})
+	}
+	ending := lease.ReleaseRequest{Ref: refOf(l), Why: lease.Released}
+	if roll >= 197 {
+		ending.Why = lease.CallerGone
+		ending.Quiescence.Unknown = 1
+	}
+	release := decide.Release(sc, ending)
 	if roll < 160 {
 		r.minted++
 		return decide.WithKeep(release, lease.KeepRequest{LeaseID: fmt.Sprint("K", r.minted), For: time.Minute})
