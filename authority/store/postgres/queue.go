@@ -112,8 +112,9 @@ func (s *Store) queueSessionLocks(p *pgx.Batch, l *pendingLoad, queues bool) {
 	}
 	p.Queue(wanted+` UNION ALL SELECT w.session FROM waiter w WHERE w.id = ANY(@named::text[])
 		UNION ALL SELECT h.session FROM (`+queueEntriesQuery(b)+`) h))`+lockSortedByID, args)
-	p.Queue(`SELECT h.scope_id, h.overdue, w.body FROM (`+queueEntriesQuery(b)+`) h JOIN waiter w ON w.id = h.waiter
-		ORDER BY h.overdue, h.order_at, h.waiter`, args)
+	// A set is in many queues, and its body is sent once.
+	p.Queue(`SELECT array_agg(h.scope_id), h.overdue, (SELECT w.body FROM waiter w WHERE w.id = h.waiter) FROM (`+queueEntriesQuery(b)+`) h
+		GROUP BY h.overdue, h.order_at, h.waiter ORDER BY h.overdue, h.order_at, h.waiter`, args)
 }
 
 // runSecondLoadPipeline loads what the first pipeline could not, if anything: the sessions with the
@@ -163,25 +164,26 @@ func readSecondLoadPipeline(r pgx.BatchResults, l *store.Loaded, queues, cycles 
 
 func readQueueEntries(r pgx.BatchResults, l *store.Loaded) error {
 	type loaded struct {
-		scope   scope.ID
+		scopes  [][]byte
 		overdue bool
 		waiter  waitqueue.Waiter
 	}
 	entries, err := readNextRows(r, func(row sqlread.Row) (p loaded, err error) {
-		var id []byte
 		var body string
-		if err = row.Decode(&id, &p.overdue, &body); err != nil {
+		if err = row.Decode(&p.scopes, &p.overdue, &body); err != nil {
 			return p, err
 		}
-		copy(p.scope[:], id)
 		p.waiter, err = store.DecodeWaiter(body)
 		return p, err
 	})
 	for _, p := range entries {
 		// A session that ended between the two statements is not locked: its waiters
 		// are loaded by the next sweep.
-		if _, locked := l.Sessions[p.waiter.Session]; locked || !p.overdue {
-			l.Stand(p.scope, p.waiter, p.overdue)
+		if _, locked := l.Sessions[p.waiter.Session]; !locked && p.overdue {
+			continue
+		}
+		for _, id := range p.scopes {
+			l.Stand(scope.ID(id), p.waiter, p.overdue)
 		}
 	}
 	return err
