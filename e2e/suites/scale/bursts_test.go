@@ -23,6 +23,8 @@ const (
 	burstScope    = "acme/environment:service-0"
 	burstPool     = "acme/custom:pool"
 	burstPipeline = "pipeline"
+	// burstRunners share the jobs, so that each stays within the limit of a node.
+	burstRunners = 5
 )
 
 // burstKind is a way in which many jobs get their leases at once.
@@ -36,7 +38,8 @@ type burstKind struct {
 }
 
 var burstKinds = []burstKind{
-	{"wide-sets", "shared sets of 30 scopes behind a keep", 10, (*burstSite).keepScope, acquireSharedSet(30)},
+	{"widest-sets", "shared sets of 64 scopes behind a keep", countFewWideSets(), (*burstSite).keepScope, acquireSharedSet(64)},
+	{"wide-sets", "shared sets of 30 scopes behind a keep", countFewWideSets(), (*burstSite).keepScope, acquireSharedSet(30)},
 	{"sets", "shared sets of 2 scopes behind a keep", 40, (*burstSite).keepScope, acquireSharedSet(2)},
 	{"shared", "shared jobs behind a keep", 100, (*burstSite).keepScope, acquireSharedSet(1)},
 	{"if-kept", "shared jobs beside their keep", 100, (*burstSite).keepScopeForJobs, (*burstSite).acquireIfKept},
@@ -44,6 +47,14 @@ var burstKinds = []burstKind{
 	{"frozen-devices", "jobs for any device behind a freeze", 50, (*burstSite).freezeDevices, (*burstSite).acquireDevice},
 	{"reservation", "jobs of a pool with a reservation", 100, (*burstSite).reservePool, (*burstSite).acquireUnit},
 	{"grace", "jobs of a pool whose holders are in their grace", 100, (*burstSite).losePoolHolders, (*burstSite).acquireUnit},
+}
+
+// countFewWideSets leaves the burst of 1,000 sets to LONG=1, because it takes many minutes.
+func countFewWideSets() int {
+	if os.Getenv("LONG") != "" {
+		return 100
+	}
+	return 10
 }
 
 // BenchmarkBursts grants n jobs at once, and then ten times as many, each on a new authority. Then all release at once.
@@ -57,6 +68,7 @@ func BenchmarkBursts(b *testing.B) {
 				title := fmt.Sprintf("%d %s, %s store: ", 10*kind.few, kind.title, store)
 				reportCPUGrowth(b, title+"the grants", few.grants, many.grants)
 				reportCPUGrowth(b, title+"the releases", few.releases, many.releases)
+				reportFigure(b, title+"seconds until all are granted", many.untilGranted.Seconds(), measure.Target{})
 				reportFigure(b, title+"ms of the slowest other grant", 1e3*many.slowestOther.Seconds(), measure.Target{})
 			})
 		}
@@ -71,6 +83,7 @@ func reportCPUGrowth(b *testing.B, title string, few, many time.Duration) {
 type burstCost struct {
 	grants       time.Duration // CPU time of the authority
 	releases     time.Duration
+	untilGranted time.Duration
 	slowestOther time.Duration
 }
 
@@ -80,7 +93,7 @@ func measureBurst(b *testing.B, store string, kind burstKind, jobs int) (cost bu
 
 	before := s.cpuTime()
 	holds := make([]*client.Hold, jobs)
-	granted := s.runJobs(s.runner, func(caller *client.Client, job int) (err error) {
+	granted := s.runJobs(s.runners, func(caller *client.Client, job int) (err error) {
 		holds[job], err = kind.acquire(s, caller, job)
 		return err
 	})
@@ -89,11 +102,13 @@ func measureBurst(b *testing.B, store string, kind burstKind, jobs int) (cost bu
 		before = s.cpuTime()
 		letStart()
 	}
+	began := time.Now()
 	slowest := measureSlowestGrant(b, s.bystander, granted)
+	cost.untilGranted = time.Since(began)
 	cost.grants = s.cpuTime() - before
 
 	before = s.cpuTime()
-	released := s.runJobs(s.runner, func(_ *client.Client, job int) error {
+	released := s.runJobs(s.runners, func(_ *client.Client, job int) error {
 		_, err := holds[job].Release(b.Context())
 		return err
 	})
@@ -103,6 +118,11 @@ func measureBurst(b *testing.B, store string, kind burstKind, jobs int) (cost bu
 	log, err := os.ReadFile(s.Authority.Log)
 	require.NoError(b, err)
 	assert.Zero(b, strings.Count(string(log), "heartbeats not renewed"), "rounds of heartbeats that failed")
+	for _, runner := range s.runners {
+		log, err := os.ReadFile(runner.Log)
+		require.NoError(b, err)
+		assert.Zero(b, strings.Count(string(log), "a heartbeat timed out"), "heartbeats of a runner that timed out")
+	}
 	return cost
 }
 
@@ -111,7 +131,7 @@ type burstSite struct {
 	*fixture.Stack
 	b         *testing.B
 	jobs      int
-	runner    *cluster.Sidecar
+	runners   []*cluster.Sidecar
 	bystander *client.Client // of another sidecar
 }
 
@@ -135,7 +155,9 @@ func startBurstSite(b *testing.B, store string, jobs int) *burstSite {
 		serving.PostgresURL = postgres.URL("postgres")
 	}
 	s.StartAuthority(serving)
-	s.runner = s.StartSidecar(cluster.SidecarConfig{Node: "runner", Session: defaultSession()})
+	for i := range burstRunners {
+		s.runners = append(s.runners, s.StartSidecar(cluster.SidecarConfig{Node: fmt.Sprint("runner-", i), Session: defaultSession()}))
+	}
 	s.bystander = dialSidecar(b, s.StartSidecar(cluster.SidecarConfig{Node: "bystander", Session: defaultSession()}).Socket)
 	return s
 }
@@ -151,12 +173,12 @@ func (s *burstSite) countWaiters() int {
 }
 
 // runJobs starts all jobs at once. The channel gets their result when all have returned.
-func (s *burstSite) runJobs(on *cluster.Sidecar, do func(caller *client.Client, job int) error) <-chan error {
+func (s *burstSite) runJobs(on []*cluster.Sidecar, do func(caller *client.Client, job int) error) <-chan error {
 	var callers []*client.Client
 	var jobs errgroup.Group
 	for job := range s.jobs {
 		if job%perClient == 0 {
-			callers = append(callers, dialSidecar(s.b, on.Socket))
+			callers = append(callers, dialSidecar(s.b, on[len(callers)%len(on)].Socket))
 		}
 		caller := callers[job/perClient]
 		jobs.Go(func() error { return do(caller, job) })
@@ -216,7 +238,7 @@ func (s *burstSite) losePoolHolders() func() {
 	session := defaultSession()
 	session.Grace = waitTimeout
 	lost := s.StartSidecar(cluster.SidecarConfig{Node: "lost", Session: session})
-	require.NoError(s.b, <-s.runJobs(lost, func(caller *client.Client, job int) error {
+	require.NoError(s.b, <-s.runJobs([]*cluster.Sidecar{lost}, func(caller *client.Client, job int) error {
 		_, err := s.acquireUnit(caller, job)
 		return err
 	}))
