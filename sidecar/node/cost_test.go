@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // setupWithHolds returns a node with the given number of holds, and as many requests that wait.
@@ -109,4 +110,35 @@ func TestFC90_AChangeThatNoAnswerExplainsIsFetched(t *testing.T) {
 	b.advanceClock(10 * time.Millisecond)
 	require.True(t, b.hasPending(isFetch))
 	require.Equal(t, applied, b.node.Status().Version)
+}
+
+func TestTheLossOfASetStoresEachHoldOnlyAFewTimes(t *testing.T) {
+	t.Parallel()
+	const size = 64
+	b := setup(t)
+	key := b.startWith(func(r *node.Request) {
+		for i := range size - 1 {
+			r.More = append(r.More, node.ScopeRequest{Scope: environmentScope(fmt.Sprint("service-", i))})
+		}
+	})
+	acquire := b.takeMessage(isAcquire)
+	var leases []lease.Lease
+	for _, r := range acquire.Command.Acquire.LeaseRequests {
+		leases = append(leases, lease.Lease{ID: r.Lease, Scope: r.Scope, Exclusive: true, Epoch: 7, State: lease.Live})
+	}
+	b.version.Version++
+	granted := b.newReply(acquire, lease.Acquired, &leases[0])
+	granted.Answer.More = leases[1:]
+	b.applyEvent(granted)
+	for _, l := range leases {
+		if b.hasPending(isClaim) {
+			b.applyEvent(b.newReply(b.takeMessage(isClaim), lease.Claimed, &l))
+		}
+	}
+	b.requireOwners(1, key)
+
+	before := b.changes
+	b.advanceClock(b.cfg.Budget.TTL)
+	require.Equal(t, ownership.Lost, b.currentTerm(key).State)
+	require.Less(t, b.changes-before, 10*size)
 }

@@ -376,7 +376,7 @@ func (n *jobs) removeLostLeases(r *request, selects func(LostLease) bool) {
 func (n *jobs) storeRequest(r *request) {
 	for _, h := range r.holds {
 		if h.stage.isHeld() {
-			n.records.putHold(h)
+			n.records.putHoldOnce(h)
 		}
 	}
 }

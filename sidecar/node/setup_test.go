@@ -49,6 +49,7 @@ type testBed struct {
 	lastSearch    node.Search
 	hooks         int // that were started
 	workItems     int // counts what all Work so far has asked for
+	changes       int // that were written
 }
 
 func setup(t testing.TB, options ...func(*node.Config)) *testBed {
@@ -109,6 +110,7 @@ func (b *testBed) tryEvent(e node.Event) error {
 
 func (b *testBed) performWork(w *node.Work) {
 	b.workItems += len(w.Publish) + len(w.Cut) + len(w.Count) + len(w.Write.Changes) + len(w.Send) + len(w.Tell) + len(w.Reports)
+	b.changes += len(w.Write.Changes)
 	b.sent = append(b.sent, w.Send...)
 	b.leftEffects = append(b.leftEffects, w.Leave...)
 	b.successes = append(b.successes, w.Succeeded...)
