@@ -28,6 +28,8 @@ func burstGuards() []mutant {
 		{"a full transaction requests a follow-up", decider + "grant.go", "return s.leaveToFollowUp(w)", "return waitqueue.Stays", limit},
 		{"nobody passes a waiter that is left to a follow-up", decider + "waiting.go", "s.queues.undecided[w.ID] = true", "", limit},
 		{"a full transaction still serves other scopes", decider + "grant.go", "return slices.ContainsFunc(w.Scopes(), s.hasGranted)", "return true", limit},
+		{"a transaction checks only the first sets", decider + "waiting.go", "s.queues.postponed[w.ID] = true", "", limit},
+		{"a postponed set is parked by a follow-up", decider + "waiting.go", `if hasChanged && w.Parked == "" {`, "if hasChanged && false {", limit},
 		{"a granted device leaves the offer", decider + "deviceoffer.go", "offer.isTaken[d] = !s.mayHaveRoom(f, d)\n\t}\n\tif isCurrent", "_ = d\n\t}\n\tif isCurrent", devices},
 	}
 }

@@ -96,7 +96,7 @@ func newWaitGraph(waiters []Waiter, held []lease.Lease, units func(scope.Scope) 
 		byScope:   map[scope.Scope][]lease.Lease{},
 	}
 	waitsForNoLease := func(w Waiter) bool { return w.Parked != "" && w.ParkedFor != lease.ScopeKept }
-	g.waiters = sortedByQueueOrder(slices.DeleteFunc(slices.Clone(waiters), waitsForNoLease))
+	g.waiters = SortedByQueueOrder(slices.DeleteFunc(slices.Clone(waiters), waitsForNoLease))
 	g.removed = make([]bool, len(g.waiters))
 	for i, w := range g.waiters {
 		for _, party := range w.partyAndAncestors() {

@@ -29,7 +29,7 @@ func Latest(w Waiter, waiting []Waiter, aging time.Duration) Replacement {
 	if !w.Replaceable {
 		return out
 	}
-	for _, other := range sortedByQueueOrder(waiting) {
+	for _, other := range SortedByQueueOrder(waiting) {
 		if !w.isSameWork(other) {
 			continue
 		}

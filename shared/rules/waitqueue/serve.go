@@ -32,7 +32,7 @@ const (
 func ServeAt(now time.Time, waiters []Waiter, turn func(Waiter) Turn) {
 	kept := map[scope.Scope]bool{}       // scopes for which an earlier request still waits
 	impassable := map[scope.Scope]bool{} // the kept scopes where nobody may pass that request
-	for _, w := range sortedByQueueOrder(waiters) {
+	for _, w := range SortedByQueueOrder(waiters) {
 		isBehindAnother := slices.ContainsFunc(w.ScopeRequests, func(a ScopeRequest) bool {
 			if !w.Takes(a) {
 				return false
@@ -61,7 +61,8 @@ func ServeAt(now time.Time, waiters []Waiter, turn func(Waiter) Turn) {
 	}
 }
 
-func sortedByQueueOrder(waiters []Waiter) []Waiter {
+// SortedByQueueOrder returns a sorted copy of waiters.
+func SortedByQueueOrder(waiters []Waiter) []Waiter {
 	return slices.SortedFunc(slices.Values(waiters), func(a, b Waiter) int {
 		return a.Key().Compare(b.Key())
 	})

@@ -58,7 +58,7 @@ func TestBursts_CostLessThanQuadratic(t *testing.T) {
 func TestServe_LeavesGrantsBeyondItsLimitToAFollowUp(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	scopes, letStart := w.queueWideSets()
+	scopes, letStart := w.queueWideSets(120)
 	queue := w.waitersOf(scopes[0])
 
 	w.runActions(letStart...)
@@ -70,7 +70,7 @@ func TestServe_LeavesGrantsBeyondItsLimitToAFollowUp(t *testing.T) {
 func TestServe_LetsNobodyPassTheWaiterAtItsLimit(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	scopes, letStart := w.queueWideSets()
+	scopes, letStart := w.queueWideSets(120)
 
 	late := w.buildRequest("a", time.Hour, makeShared, askOneUnitEach(scopes[0])...)
 	answers := w.runActions(append(letStart, late)...)
@@ -80,7 +80,7 @@ func TestServe_LetsNobodyPassTheWaiterAtItsLimit(t *testing.T) {
 func TestServe_GrantsAnotherScopeBeyondItsLimit(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	_, letStart := w.queueWideSets()
+	_, letStart := w.queueWideSets(120)
 	other := w.addScope("other", 1)
 	_, held := w.submitWaiting("a", nil, other)
 	w.submitWaiting("a", nil, other)
@@ -90,18 +90,56 @@ func TestServe_GrantsAnotherScopeBeyondItsLimit(t *testing.T) {
 	require.Empty(t, w.waitersOf(other))
 }
 
-// queueWideSets queues more leases behind a keep than one transaction grants. The policies let others pass the sets.
-func (w *world) queueWideSets() (scopes []scope.Scope, letStart []decide.Action) {
+func TestServe_UnparksOnlyTheFirstSetsOfALongQueue(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	scopes, letStart := w.queueWideSets(200)
+	w.submitWaiting("a", makeShared, scopes[0]) // is not parked
+	queue := w.waitersOf(scopes[0])
+
+	w.runActions(letStart...)
+	require.Empty(t, w.waiters[queue[133].ID].Parked, "4,020 scopes")
+	require.NotEmpty(t, w.waiters[queue[134].ID].Parked)
+	w.requireGrantsInOrder(t, scopes[0], queue)
+}
+
+func TestServe_ParksALongQueueInSeveralTransactions(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
 	w.openSessions("a", "b")
-	scopes = []scope.Scope{w.keepForBuild()}
-	for i := range 29 {
-		scopes = append(scopes, w.addScope(fmt.Sprint("db-", i), 1))
+	scopes := w.addScopes(30, 1)
+	_, held := w.submitWaiting("a", func(v *waitqueue.Waiter) { v.Lineage = "build" }, scopes[0])
+	w.claimLease(*held.Lease)
+	w.submitWaiting("a", nil, scopes[0]) // is not parked, so no set gets its turn
+	w.submitMany(140, "b", makeShared, always(scopes...))
+	countParked := func() int {
+		return len(slices.DeleteFunc(w.waitersOf(scopes[0]), func(v waitqueue.Waiter) bool { return v.Parked == "" }))
 	}
+
+	release := decide.Release(scopes[0], lease.ReleaseRequest{Ref: refOf(*held.Lease), Why: lease.Released})
+	w.runActions(decide.WithKeep(release, lease.KeepRequest{LeaseID: "keep", For: time.Hour}))
+	require.Equal(t, 134, countParked(), "4,020 scopes")
+	w.runFollowUpsTogether()
+	require.Equal(t, 140, countParked())
+}
+
+// addScopes adds n scopes with so many units each.
+func (w *world) addScopes(n, units int) (scopes []scope.Scope) {
+	for i := range n {
+		scopes = append(scopes, w.addScope(fmt.Sprint("db-", i), units))
+	}
+	return scopes
+}
+
+// queueWideSets queues n sets of 30 scopes behind a keep. The policies let others pass the sets.
+func (w *world) queueWideSets(n int) (scopes []scope.Scope, letStart []decide.Action) {
+	w.openSessions("a", "b")
+	scopes = append([]scope.Scope{w.keepForBuild()}, w.addScopes(29, 1)...)
 	for sc, p := range w.policies {
 		p.PassFor = time.Hour
 		w.policies[sc] = p
 	}
-	w.submitMany(120, "b", func(v *waitqueue.Waiter) {
+	w.submitMany(n, "b", func(v *waitqueue.Waiter) {
 		makeShared(v)
 		w.copyPassFor(v)
 	}, always(scopes...))

@@ -25,7 +25,7 @@ const maxGrantsPerTx = 2000
 // It decides only about scopes whose rows the transaction has locked. So two replicas never decide about one scope
 // at the same time, and each sees the leases that the other has granted.
 func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
-	if !s.areAllScopesLocked(w) {
+	if !s.mayDecide(w) {
 		return s.checkPartlyLocked(f, w)
 	}
 	if v, _ := s.lookupSession(w.Session); !f.Alive(v) {

@@ -122,7 +122,7 @@ func isWholeQueueCheaper(x *lease.HolderIndex, queued int) bool {
 // They include the other scopes of the loaded waiters. If the whole queue names further ones, a second follow-up
 // locks those too.
 func (s *txState) requestWholeQueues() []scope.Scope {
-	wanted := map[scope.Scope]bool{}
+	waiters := map[string]bool{}
 	for sc, x := range s.indexes {
 		id := s.scopeID(sc)
 		loaded := slices.Concat(s.loaded.Queues[id].Next, s.loaded.Queues[id].Parked)
@@ -131,9 +131,13 @@ func (s *txState) requestWholeQueues() []scope.Scope {
 			continue
 		}
 		for _, waiter := range loaded {
-			for _, a := range s.loaded.Waiters[waiter].ScopeRequests {
-				wanted[a.Scope] = true
-			}
+			waiters[waiter] = true
+		}
+	}
+	wanted := map[scope.Scope]bool{}
+	for waiter := range waiters {
+		for _, a := range s.loaded.Waiters[waiter].ScopeRequests {
+			wanted[a.Scope] = true
 		}
 	}
 	scopes := slices.SortedFunc(maps.Keys(wanted), scope.Scope.Compare)

@@ -25,6 +25,7 @@ type queues struct {
 	changedScopes map[scope.ID]bool         // scopes with a change that their waiters may have waited for
 	heads         map[scope.ID]queueHead    // of the queues that were served, as long as nothing changes
 	undecided     map[string]bool           // sets that may be next, which a transaction with all of their locks decides
+	postponed     map[string]bool           // sets beyond maxCheckedScopes, which a later transaction decides
 	sets          []string                  // the requests for several scopes that were loaded, or have joined a queue
 	passed        []Passed
 	grants        int  // of leases, in this transaction
@@ -49,6 +50,7 @@ func newQueues(l store.Loaded) queues {
 		changedScopes: map[scope.ID]bool{},
 		heads:         map[scope.ID]queueHead{},
 		undecided:     map[string]bool{},
+		postponed:     map[string]bool{},
 	}
 }
 
@@ -69,11 +71,14 @@ func (s *txState) waitersFor(scopes []scope.Scope) []waitqueue.Waiter {
 	seen := map[string]bool{}
 	var out []waitqueue.Waiter
 	add := func(id string) {
-		w, ok := s.lookupWaiter(id)
-		if !ok || seen[id] || w.State != waitqueue.Waiting {
+		if seen[id] {
 			return
 		}
 		seen[id] = true
+		w, ok := s.lookupWaiter(id)
+		if !ok || w.State != waitqueue.Waiting {
+			return
+		}
 		for _, a := range w.ScopeRequests {
 			if wanted[a.Scope] {
 				out = append(out, w)
@@ -163,7 +168,9 @@ func (s *txState) expireOverdueWaiters(f lease.Facts, scopes []scope.Scope) {
 func (s *txState) serveQueues(f lease.Facts, scopes []scope.Scope) {
 	s.devices.grantFreeDevices(f) // a request for any device goes before later ones that name it
 	var waiting []waitqueue.Waiter
-	for _, w := range s.waitersFor(scopes) {
+	loaded := s.waitersFor(scopes)
+	s.postponeSets(loaded)
+	for _, w := range loaded {
 		w = s.expireOrPark(f, w)
 		if w.State == waitqueue.Waiting && !w.AsksForDevices() {
 			waiting = append(waiting, w)

@@ -13,12 +13,12 @@ import (
 
 // expireOrPark ends the wait of w when its time or its session has ended or a scope has
 // moved to another site, and parks w when a scope is closed to it. For a waiter whose
-// scopes are not all locked it only requests a transaction that locks them.
+// scopes are not all locked, or that is postponed, it only requests a follow-up.
 func (s *txState) expireOrPark(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
 	why, detail := s.waitEndReason(f, w)
 	moved := s.checkOwnedHere(f, w)
 	switch {
-	case !s.areAllScopesLocked(w):
+	case !s.mayDecide(w):
 		mustLeave := why != lease.NoReason || moved != nil
 		if mustLeave || (w.Parked != "" && !s.isStillParked(f, w)) {
 			s.requestFollowUpTx(w.Scopes())
@@ -32,6 +32,35 @@ func (s *txState) expireOrPark(f lease.Facts, w waitqueue.Waiter) waitqueue.Wait
 	}
 	w, _ = s.lookupWaiter(w.ID)
 	return w
+}
+
+// maxCheckedScopes limits the scopes of the sets that a transaction checks, parks or unparks. It is above
+// maxGrantsPerTx, so that the next sets of a burst are unparked already, and no new request passes them.
+const maxCheckedScopes = 2 * maxGrantsPerTx
+
+// postponeSets leaves the sets beyond maxCheckedScopes, in queue order, to later transactions.
+func (s *txState) postponeSets(waiters []waitqueue.Waiter) {
+	clear(s.queues.postponed)
+	checked := 0
+	for _, w := range waitqueue.SortedByQueueOrder(waiters) {
+		if !w.IsSet() || !s.areAllScopesLocked(w) {
+			continue
+		}
+		if checked < maxCheckedScopes {
+			checked += len(w.ScopeRequests)
+			continue
+		}
+		s.queues.postponed[w.ID] = true
+		hasChanged := slices.ContainsFunc(w.Scopes(), func(sc scope.Scope) bool { return s.queues.changedScopes[s.scopeID(sc)] })
+		if hasChanged && w.Parked == "" { // it may have to be parked, wherever it is in its queues
+			s.requestFollowUpTx(w.Scopes())
+		}
+	}
+}
+
+// mayDecide reports whether this transaction checks all scopes of w.
+func (s *txState) mayDecide(w waitqueue.Waiter) bool {
+	return s.areAllScopesLocked(w) && !s.queues.postponed[w.ID]
 }
 
 // checkOwnedHere returns the refusal of w if another site owns one of its scopes. During a handover it
@@ -96,8 +125,8 @@ func (s *txState) storeParking(w, next waitqueue.Waiter) waitqueue.Waiter {
 	return next
 }
 
-// checkPartlyLocked is tryGrant for a waiter whose scopes are not all locked. It requests
-// a transaction that locks them, but only when that could change something: otherwise two
+// checkPartlyLocked is tryGrant for a waiter that this transaction may not decide. It requests
+// a transaction that locks its scopes, but only when that could change something: otherwise two
 // waiters for sets would request transactions for each other for ever.
 func (s *txState) checkPartlyLocked(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 	if w.Parked != "" && s.isStillParked(f, w) {
