@@ -11,6 +11,7 @@ func burstGuards() []mutant {
 		sameAnswers = "./shared/lease -run=TestHolderIndex_|TestIndexHolders_"
 		sameBatches = "./authority/internal/engine/decide -run=TestHolderIndex_"
 		limit       = "./authority/internal/engine/decide -run=TestServe_"
+		setLimit    = "./authority/internal/engine/decide -run=TestSetLimit_"
 		devices     = "./authority/internal/engine/decide -run=TestDevices_|TestBursts_"
 	)
 	return []mutant{
@@ -30,6 +31,9 @@ func burstGuards() []mutant {
 		{"a full transaction still serves other scopes", decider + "grant.go", "return slices.ContainsFunc(w.Scopes(), s.hasGranted)", "return true", limit},
 		{"a transaction checks only the first sets", decider + "waiting.go", "s.queues.postponed[w.ID] = true", "", limit},
 		{"a postponed set is parked by a follow-up", decider + "waiting.go", `if hasChanged && w.Parked == "" {`, "if hasChanged && false {", limit},
+		{"holders count against the limit of a set", decider + "submit.go", "s.countLeases(a.Scope)+waiters", "waiters", setLimit},
+		{"an ordinary set counts only the slots of its scopes", decider + "submit.go", "atOnce = min(atOnce, s.policyOf(a.Scope).Slots())", "", setLimit},
+		{"an index does not count ended leases", index, "delete(x.byID, l.ID)", "", setLimit},
 		{"a granted device leaves the offer", decider + "deviceoffer.go", "offer.isTaken[d] = !s.mayHaveRoom(f, d)\n\t}\n\tif isCurrent", "_ = d\n\t}\n\tif isCurrent", devices},
 	}
 }

@@ -17,7 +17,7 @@ func sharedGuards() []mutant {
 	)
 	return []mutant{
 		{"a shared request waits for an ordinary lease", rule, "if slices.ContainsFunc(c.Leases, Lease.hasOrdinarySlot) {", "if false {", unit},
-		{"a shared request waits at the limit", rule, "return holders >= maxSharedHolders", "return holders > maxSharedHolders", unit + "WaitsAtTheLimit"},
+		{"a shared request waits at the limit", rule, "return holders >= MaxSharedHolders", "return holders > MaxSharedHolders", unit + "WaitsAtTheLimit"},
 		{"a capacity admits nobody beside a shared lease", acquire, "l.Exclusive || l.IsShared()", "l.Exclusive", unit + "NewCapacity"},
 		{"shared leases run together", acquire, "r.Beside || r.isShared()", "r.Beside", unit + "HoldersRunTogether"},
 		{"no change puts a shared lease beside an ordinary one", "shared/lease/validate.go", "if shared >= 0 && ordinary >= 0 {", "if shared >= 0 && ordinary >= 0 && false {", unit + "BesideAnOrdinary"},

@@ -22,8 +22,9 @@ type HolderIndex struct {
 
 	// rows has the leases in the reverse order of a case. A row that has ended or was replaced has the state Ended.
 	rows []Lease
+	// byID has the positions of the rows that have not ended.
+	byID map[string]int
 	// The following fields have positions in rows, in rising order. They may include ended rows.
-	byID      map[string]int
 	byLineage map[string][]int
 	notPlain  []int
 	inGrace   []int
@@ -79,6 +80,7 @@ func (x *HolderIndex) putRows(leases []Lease, sessions map[string]Session) {
 		if at, isKnown := x.byID[l.ID]; isKnown {
 			x.hidden.remove(&x.rows[at])
 			x.rows[at].State = Ended
+			delete(x.byID, l.ID)
 		}
 		if l.State == Ended {
 			continue
@@ -214,6 +216,9 @@ func (x *HolderIndex) Finish(rec Record) ([]Lease, error) {
 	return all, validateHolders(Case{Scope: rec, Leases: all})
 }
 
+// CountLeases returns the length of Leases, without copying them.
+func (x *HolderIndex) CountLeases() int { return len(x.byID) }
+
 // CountSlots returns about how many slots are held, and how many more requests of the same kind could get.
 func (x *HolderIndex) CountSlots() (held, free int) {
 	x.hideShown()
@@ -223,7 +228,7 @@ func (x *HolderIndex) CountSlots() (held, free int) {
 
 func (x *HolderIndex) slotLimit() int {
 	if x.hidden.areShared() {
-		return maxSharedHolders
+		return MaxSharedHolders
 	}
 	return x.policy.Slots()
 }

@@ -16,8 +16,8 @@ import (
 // Data 0.7: that release therefore grants no ordinary lease beside a stored shared one.
 const FirstSharedSlot = 1 << 20
 
-// maxSharedHolders limits the shared leases of a scope, because each decision on the scope reads all of them.
-const maxSharedHolders = 1000
+// MaxSharedHolders limits the shared leases of a scope, because each decision on the scope reads all of them.
+const MaxSharedHolders = 1000
 
 // IsShared reports whether l holds its scope beside other shared leases.
 func (l Lease) IsShared() bool { return len(l.Slots) == 1 && l.Slots[0] >= FirstSharedSlot }
@@ -97,7 +97,7 @@ func (c Case) isAtSharedLimit() bool {
 	if c.hidden.areShared() {
 		holders += len(c.hidden.slots)
 	}
-	return holders >= maxSharedHolders
+	return holders >= MaxSharedHolders
 }
 
 // describeSharedLimit says that r has to wait for the limit of shared holders, or returns "".
@@ -105,7 +105,7 @@ func (c Case) describeSharedLimit(r AcquireRequest) string {
 	if !r.isShared() || !c.isAtSharedLimit() {
 		return ""
 	}
-	return fmt.Sprintf("the scope is at its limit of %d shared holders, so one of them has to end first", maxSharedHolders)
+	return fmt.Sprintf("the scope is at its limit of %d shared holders, so one of them has to end first", MaxSharedHolders)
 }
 
 // checkShared refuses a shared request that no wait can help.

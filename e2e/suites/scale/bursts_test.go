@@ -1,9 +1,11 @@
 package scale_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,6 +42,7 @@ type burstKind struct {
 var burstKinds = []burstKind{
 	{"widest-sets", "shared sets of 64 scopes behind a keep", countFewWideSets(), (*burstSite).keepScope, acquireSharedSet(64)},
 	{"wide-sets", "shared sets of 30 scopes behind a keep", countFewWideSets(), (*burstSite).keepScope, acquireSharedSet(30)},
+	{"longest-sets", "shared sets of 10 scopes behind a keep", countFewWideSets(), (*burstSite).keepScope, acquireSharedSet(10)},
 	{"sets", "shared sets of 2 scopes behind a keep", 40, (*burstSite).keepScope, acquireSharedSet(2)},
 	{"shared", "shared jobs behind a keep", 100, (*burstSite).keepScope, acquireSharedSet(1)},
 	{"if-kept", "shared jobs beside their keep", 100, (*burstSite).keepScopeForJobs, (*burstSite).acquireIfKept},
@@ -49,7 +52,8 @@ var burstKinds = []burstKind{
 	{"grace", "jobs of a pool whose holders are in their grace", 100, (*burstSite).losePoolHolders, (*burstSite).acquireUnit},
 }
 
-// countFewWideSets leaves the burst of 1,000 sets to LONG=1, because it takes many minutes.
+// countFewWideSets leaves the burst of 1,000 sets to LONG=1, because it takes minutes. Of those with 30 or 64
+// scopes, the authority refuses all beyond 10,000 leases.
 func countFewWideSets() int {
 	if os.Getenv("LONG") != "" {
 		return 100
@@ -68,6 +72,9 @@ func BenchmarkBursts(b *testing.B) {
 				title := fmt.Sprintf("%d %s, %s store: ", 10*kind.few, kind.title, store)
 				reportCPUGrowth(b, title+"the grants", few.grants, many.grants)
 				reportCPUGrowth(b, title+"the releases", few.releases, many.releases)
+				if many.refused > 0 {
+					reportFigure(b, title+"refused at the limit", float64(many.refused), measure.Target{})
+				}
 				reportFigure(b, title+"seconds until all are granted", many.untilGranted.Seconds(), measure.Target{})
 				reportFigure(b, title+"ms of the slowest other grant", 1e3*many.slowestOther.Seconds(), measure.Target{})
 			})
@@ -85,6 +92,7 @@ type burstCost struct {
 	releases     time.Duration
 	untilGranted time.Duration
 	slowestOther time.Duration
+	refused      int
 }
 
 func measureBurst(b *testing.B, store string, kind burstKind, jobs int) (cost burstCost) {
@@ -93,22 +101,31 @@ func measureBurst(b *testing.B, store string, kind burstKind, jobs int) (cost bu
 
 	before := s.cpuTime()
 	holds := make([]*client.Hold, jobs)
+	var refused atomic.Int64
 	granted := s.runJobs(s.runners, func(caller *client.Client, job int) (err error) {
 		holds[job], err = kind.acquire(s, caller, job)
+		if isBeyondSetLimit(err) {
+			refused.Add(1)
+			return nil
+		}
 		return err
 	})
 	if letStart != nil {
-		waitUntil(b, "all jobs wait", func() bool { return s.countWaiters() == jobs })
+		waitUntil(b, "all jobs wait", func() bool { return s.countWaiters()+int(refused.Load()) == jobs })
 		before = s.cpuTime()
 		letStart()
 	}
 	began := time.Now()
 	slowest := measureSlowestGrant(b, s.bystander, granted)
 	cost.untilGranted = time.Since(began)
+	cost.refused = int(refused.Load())
 	cost.grants = s.cpuTime() - before
 
 	before = s.cpuTime()
 	released := s.runJobs(s.runners, func(_ *client.Client, job int) error {
+		if holds[job] == nil {
+			return nil
+		}
 		_, err := holds[job].Release(b.Context())
 		return err
 	})
@@ -124,6 +141,11 @@ func measureBurst(b *testing.B, store string, kind burstKind, jobs int) (cost bu
 		assert.Zero(b, strings.Count(string(log), "a heartbeat timed out"), "heartbeats of a runner that timed out")
 	}
 	return cost
+}
+
+func isBeyondSetLimit(err error) bool {
+	refusal, isRefusal := errors.AsType[*client.RefusedError](err)
+	return isRefusal && refusal.Reason == "queue-full" && strings.Contains(refusal.Detail, "holders and waiters together")
 }
 
 // burstSite is an authority with a pool and a lab that have room for all jobs of a burst.

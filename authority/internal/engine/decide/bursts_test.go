@@ -123,6 +123,43 @@ func TestServe_ParksALongQueueInSeveralTransactions(t *testing.T) {
 	require.Equal(t, 140, countParked())
 }
 
+func TestSetLimit_CountsHoldersAndWaiters(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	w.openSessions("a", "b")
+	scopes := w.addScopes(50, 1)
+	w.submitMany(20, "a", makeShared, always(scopes...))
+	w.submitWaiting("a", nil, scopes...)
+	w.submitMany(178, "b", makeShared, always(scopes...))
+
+	_, last := w.submitWaiting("b", makeShared, scopes...)
+	require.Equal(t, lease.Queued, last.Code)
+	_, refused := w.submitWaiting("b", makeShared, scopes...)
+	require.Equal(t, lease.QueueFull, refused.Reason)
+	require.Contains(t, refused.Detail, "its 50 scopes would have 10050 holders and waiters together, and the limit is 10000")
+
+	_, narrower := w.submitWaiting("b", makeShared, scopes[:49]...)
+	require.Equal(t, lease.Queued, narrower.Code)
+	_, exclusive := w.submitWaiting("b", nil, scopes...)
+	require.Equal(t, lease.Queued, exclusive.Code, "its scopes have one holder at a time")
+}
+
+func TestSetLimit_RefusesASetThatNeedNotWait(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	w.openSessions("a")
+	pools := w.addScopes(64, 200)
+	w.submitMany(157, "a", nil, always(pools...))
+	require.Len(t, w.leasesOf(pools[0]), 156)
+
+	var batch []decide.Action
+	for _, pool := range pools {
+		batch = append(batch, decide.Release(pool, lease.ReleaseRequest{Ref: refOf(w.leasesOf(pool)[0]), Why: lease.Released}))
+	}
+	answers := w.runActions(append(batch, w.buildRequest("a", 0, nil, askOneUnitEach(pools...)...))...)
+	require.Equal(t, lease.Acquired, answers[len(pools)].Code)
+}
+
 // addScopes adds n scopes with so many units each.
 func (w *world) addScopes(n, units int) (scopes []scope.Scope) {
 	for i := range n {

@@ -88,6 +88,13 @@ func (s *txState) leasesRelatedTo(w waitqueue.Waiter, sc scope.Scope) []lease.Le
 	return s.leasesOf(s.scopeID(sc))
 }
 
+func (s *txState) countLeases(sc scope.Scope) int {
+	if x := s.indexes[sc]; x != nil {
+		return x.CountLeases()
+	}
+	return len(s.leasesOf(s.scopeID(sc)))
+}
+
 // storeLeases keeps the leases and remnants of a scope as ch leaves them. after is the case with ch.
 func (s *txState) storeLeases(sc scope.Scope, ch lease.Change, after lease.Case) {
 	changesLeases := len(ch.Leases) > 0 || len(ch.Evidence) > 0
