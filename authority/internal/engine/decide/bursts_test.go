@@ -58,11 +58,11 @@ func TestBursts_CostLessThanQuadratic(t *testing.T) {
 func TestServe_LeavesGrantsBeyondItsLimitToAFollowUp(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	scopes, letStart := w.queueWideSets(120)
+	scopes, letStart := w.queueWideSets(30)
 	queue := w.waitersOf(scopes[0])
 
 	w.runActions(letStart...)
-	require.Equal(t, 67, len(w.leasesOf(scopes[0])), "2,010 leases")
+	require.Equal(t, 17, len(w.leasesOf(scopes[0])), "510 leases")
 	require.False(t, w.scopeRecord(scopes[0]).DueAt.IsZero(), "the follow-up can be lost")
 	w.requireGrantsInOrder(t, scopes[0], queue)
 }
@@ -70,7 +70,7 @@ func TestServe_LeavesGrantsBeyondItsLimitToAFollowUp(t *testing.T) {
 func TestServe_LetsNobodyPassTheWaiterAtItsLimit(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	scopes, letStart := w.queueWideSets(120)
+	scopes, letStart := w.queueWideSets(30)
 
 	late := w.buildRequest("a", time.Hour, makeShared, askOneUnitEach(scopes[0])...)
 	answers := w.runActions(append(letStart, late)...)
@@ -80,7 +80,7 @@ func TestServe_LetsNobodyPassTheWaiterAtItsLimit(t *testing.T) {
 func TestServe_GrantsAnotherScopeBeyondItsLimit(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	_, letStart := w.queueWideSets(120)
+	_, letStart := w.queueWideSets(30)
 	other := w.addScope("other", 1)
 	_, held := w.submitWaiting("a", nil, other)
 	w.submitWaiting("a", nil, other)
@@ -93,13 +93,13 @@ func TestServe_GrantsAnotherScopeBeyondItsLimit(t *testing.T) {
 func TestServe_UnparksOnlyTheFirstSetsOfALongQueue(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	scopes, letStart := w.queueWideSets(200)
+	scopes, letStart := w.queueWideSets(60)
 	w.submitWaiting("a", makeShared, scopes[0]) // is not parked
 	queue := w.waitersOf(scopes[0])
 
 	w.runActions(letStart...)
-	require.Empty(t, w.waiters[queue[133].ID].Parked, "4,020 scopes")
-	require.NotEmpty(t, w.waiters[queue[134].ID].Parked)
+	require.Empty(t, w.waiters[queue[33].ID].Parked, "1,020 scopes")
+	require.NotEmpty(t, w.waiters[queue[34].ID].Parked)
 	w.requireGrantsInOrder(t, scopes[0], queue)
 }
 
@@ -111,16 +111,16 @@ func TestServe_ParksALongQueueInSeveralTransactions(t *testing.T) {
 	_, held := w.submitWaiting("a", func(v *waitqueue.Waiter) { v.Lineage = "build" }, scopes[0])
 	w.claimLease(*held.Lease)
 	w.submitWaiting("a", nil, scopes[0]) // is not parked, so no set gets its turn
-	w.submitMany(140, "b", makeShared, always(scopes...))
+	w.submitMany(40, "b", makeShared, always(scopes...))
 	countParked := func() int {
 		return len(slices.DeleteFunc(w.waitersOf(scopes[0]), func(v waitqueue.Waiter) bool { return v.Parked == "" }))
 	}
 
 	release := decide.Release(scopes[0], lease.ReleaseRequest{Ref: refOf(*held.Lease), Why: lease.Released})
 	w.runActions(decide.WithKeep(release, lease.KeepRequest{LeaseID: "keep", For: time.Hour}))
-	require.Equal(t, 134, countParked(), "4,020 scopes")
+	require.Equal(t, 34, countParked(), "1,020 scopes")
 	w.runFollowUpsTogether()
-	require.Equal(t, 140, countParked())
+	require.Equal(t, 40, countParked())
 }
 
 func TestSetLimit_CountsHoldersAndWaiters(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 // heartbeat may renew that session, and heartbeats serve no queue.
 const expiredSessionRecheck = time.Second
 
-// maxGrantsPerTx is the number of leases after which a transaction leaves further waiters to a follow-up. On the
-// embedded store, heartbeats wait for its end.
-const maxGrantsPerTx = 2000
+// maxGrantsPerTx is the number of leases after which a transaction leaves further waiters to a follow-up. Heartbeats
+// wait for its end, and Postgres aborts it if the decision takes a second.
+const maxGrantsPerTx = 500
 
 // tryGrant grants everything that w asks for, or nothing (I8). It returns whether w has
 // left the queue, waits in it, or lets others pass.
