@@ -280,7 +280,7 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 	id := sc.ID()
 	err := s.pool.inSnapshot(ctx, func(tx pgx.Tx) error {
 		err := tx.QueryRow(ctx, `SELECT count(*) FROM (SELECT 1`+ahead+`) a`, id[:], before.At, before.ID, most).Scan(&n)
-		if err != nil {
+		if err != nil || limit == 0 {
 			return translateError(err)
 		}
 		nearest, err = queryRows(ctx, tx, sqlread.ScanWaiter, `SELECT w.body FROM (SELECT p.waiter, p.order_at`+ahead+`) a JOIN waiter w ON w.id = a.waiter

@@ -207,7 +207,7 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 	id := sc.ID()
 	err := inSnapshot(ctx, s.read, func(tx *sql.Tx) error {
 		err := tx.QueryRowContext(ctx, `SELECT count(*) FROM (SELECT 1`+ahead+`)`, id[:], toMicros(before.At), before.ID, most).Scan(&n)
-		if err != nil {
+		if err != nil || limit == 0 {
 			return translateError(err)
 		}
 		nearest, err = queryWaiters(ctx, tx, `SELECT w.body FROM (SELECT p.waiter, p.order_at`+ahead+`) a JOIN waiter w ON w.id = a.waiter

@@ -327,6 +327,10 @@ func testPriorityReordersQueues(t *testing.T, b *Bench) {
 	ahead, _, err := b.Store.Ahead(t.Context(), two, last.Key(), 100, 1)
 	require.NoError(t, err)
 	require.Equal(t, store.Heads, ahead)
+	ahead, nearest, err := b.Store.Ahead(t.Context(), two, last.Key(), 100, 0)
+	require.NoError(t, err)
+	require.Equal(t, store.Heads, ahead)
+	require.Empty(t, nearest)
 }
 
 func testWaitingTransactionSeesNewOrder(t *testing.T, b *Bench) {

@@ -102,24 +102,21 @@ func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter)
 	if w.State != waitqueue.Waiting {
 		return p, nil
 	}
-	var longest scope.Scope
-	for _, a := range w.ScopeRequests {
-		ahead, nearest, err := c.cfg.Store.Ahead(ctx, a.Scope, w.Key(), coordinator.MostAhead, shownAhead)
-		if err != nil {
-			return p, err
+	longest, err := c.findLongestQueue(ctx, w)
+	if err != nil {
+		return p, err
+	}
+	ahead, nearest, err := c.cfg.Store.Ahead(ctx, longest, w.Key(), coordinator.MostAhead, shownAhead)
+	if err != nil {
+		return p, err
+	}
+	p.Position = ahead + 1
+	for _, first := range nearest {
+		why := explainServedFirst(first, w)
+		if first.IsSet() && !w.IsSet() && !first.LetsPass(longest, c.cfg.Engine.StoreNow()) {
+			why += ", for a set; see the policy key pass_for"
 		}
-		if ahead+1 <= p.Position {
-			continue
-		}
-		longest = a.Scope
-		p.Position, p.Ahead = ahead+1, nil
-		for _, first := range nearest {
-			why := explainServedFirst(first, w)
-			if first.IsSet() && !w.IsSet() && !first.LetsPass(a.Scope, c.cfg.Engine.StoreNow()) {
-				why += ", for a set; see the policy key pass_for"
-			}
-			p.Ahead = append(p.Ahead, coordinator.Ahead{Waiter: first, Scope: a.Scope, Why: why})
-		}
+		p.Ahead = append(p.Ahead, coordinator.Ahead{Waiter: first, Scope: longest, Why: why})
 	}
 	c.nameJobForSeveralDevices(&p)
 	mayRead, err := c.mayReadHolders(ctx, w, cmp.Or(w.ParkedBy, longest))
@@ -128,6 +125,27 @@ func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter)
 		return p, err
 	}
 	return p, c.addHolderInfo(ctx, &p)
+}
+
+// findLongestQueue returns the scope of w with the most requests before it. It only counts them, because wide sets
+// are slow to decode.
+func (c *Coordinator) findLongestQueue(ctx context.Context, w waitqueue.Waiter) (scope.Scope, error) {
+	longest := w.ScopeRequests[0].Scope
+	if !w.IsSet() {
+		return longest, nil
+	}
+	most := 0
+	for _, a := range w.ScopeRequests {
+		ahead, _, err := c.cfg.Store.Ahead(ctx, a.Scope, w.Key(), coordinator.MostAhead, 0)
+		if err != nil {
+			return longest, err
+		}
+		if ahead > most {
+			longest = a.Scope
+			most = ahead
+		}
+	}
+	return longest, nil
 }
 
 const (
