@@ -59,3 +59,5 @@ func (s *Store) Plan(ctx context.Context, query string) ([]string, error) {
 		return detail, err
 	})
 }
+
+const SessionRequestsQuery = sessionRequests

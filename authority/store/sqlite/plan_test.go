@@ -95,3 +95,15 @@ func TestLastLeases_ReadsNewestRowsByIndex(t *testing.T) {
 	require.Contains(t, plan, "lease_epoch (scope_id=?)")
 	require.Equal(t, 1, strings.Count(plan, "TEMP B-TREE FOR ORDER BY"), "only the result is sorted:\n%s", plan)
 }
+
+func TestSet_LooksKnownIDsUpInTheSmallRows(t *testing.T) {
+	t.Parallel()
+	s, err := sqlitetest.Open(t.Context(), config(t))
+	require.NoError(t, err)
+	defer s.Close()
+	steps, err := s.Plan(t.Context(), sqlite.SessionRequestsQuery)
+	require.NoError(t, err)
+	plan := strings.Join(steps, "\n")
+	require.Regexp(t, `SEARCH p .*PRIMARY KEY \(waiter=\?\)`, plan)
+	require.Contains(t, plan, "place_of_session (session=?)")
+}

@@ -149,11 +149,15 @@ func queryDeadlockCandidates(ctx context.Context, q querier) ([]waitqueue.Waiter
 	return waiting, held, err
 }
 
+// sessionRequests looks the known ids up in place first. Most are ids of leases, and a search in waiter reads the
+// whole body of each row that it compares.
+const sessionRequests = `SELECT w.body FROM waiter w WHERE w.session = ?1 AND w.id IN (
+	SELECT k.value FROM json_each(?2) k WHERE EXISTS (SELECT 1 FROM place p WHERE p.waiter = k.value)
+	UNION SELECT p.waiter FROM place p WHERE p.session = ?1 AND p.standing <> 'past') ORDER BY w.id`
+
 // querySessionRequests reads the requests of a session that wait, and those of the known ids.
 func querySessionRequests(ctx context.Context, q querier, session string, known []string) ([]waitqueue.Waiter, error) {
-	return queryWaiters(ctx, q, `SELECT w.body FROM waiter w WHERE w.session = ?1 AND w.id IN (
-		SELECT value FROM json_each(?2) UNION SELECT p.waiter FROM place p WHERE p.session = ?1 AND p.standing <> 'past') ORDER BY w.id`,
-		session, toJSON(known))
+	return queryWaiters(ctx, q, sessionRequests, session, toJSON(known))
 }
 
 const (
