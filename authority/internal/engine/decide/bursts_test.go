@@ -107,11 +107,14 @@ func TestServe_ParksALongQueueInSeveralTransactions(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
 	w.openSessions("a", "b")
-	scopes := w.addScopes(30, 1)
+	scopes := w.addScopes(1+40*29, 1)
 	_, held := w.submitWaiting("a", func(v *waitqueue.Waiter) { v.Lineage = "build" }, scopes[0])
 	w.claimLease(*held.Lease)
 	w.submitWaiting("a", nil, scopes[0]) // is not parked, so no set gets its turn
-	w.submitMany(40, "b", makeShared, always(scopes...))
+	w.submitMany(40, "b", makeShared, func(job int) []scope.Scope {
+		own := scopes[1+job*29:][:29]
+		return slices.Concat(scopes[:1], own)
+	})
 	countParked := func() int {
 		return len(slices.DeleteFunc(w.waitersOf(scopes[0]), func(v waitqueue.Waiter) bool { return v.Parked == "" }))
 	}
