@@ -49,7 +49,7 @@ type bench struct {
 	pending    *egress.Pending
 	deliveries *egress.Deliveries
 	served     forward.Provider // by the last start
-	isPaused   atomic.Bool      // a stop lets no connection of a job in
+	isPaused   *atomic.Bool     // a stop lets no connection of a job in
 
 	gateWaits chan struct{} // a connection has begun to wait for its hold
 }
@@ -65,7 +65,7 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 	dir, err := os.MkdirTemp("", "fy-forward-") // a socket's path must be short
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	b := &bench{t: t, dir: dir, clock: sidecartest.PatientClock(), skipped: new(atomic.Int64), gateWaits: make(chan struct{}, 1)}
+	b := &bench{t: t, dir: dir, clock: sidecartest.PatientClock(), skipped: new(atomic.Int64), isPaused: new(atomic.Bool), gateWaits: make(chan struct{}, 1)}
 	b.gate = gate.New(sidecartest.ReportingClock(b.gateWaits))
 	b.openJournal(commit)
 	t.Cleanup(func() { b.journal.Close() })
