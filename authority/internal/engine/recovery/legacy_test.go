@@ -89,7 +89,11 @@ func TestCheckIn_HasOnlyTheFieldsOfRelease09(t *testing.T) {
 	require.NoError(t, err)
 	want := strings.Fields(string(text))
 	// Only the journal of a sidecar sets these fields, and JSON omits them otherwise.
-	for _, field := range []string{"stream", "incomplete", "only_reads", "judged_by", "copy_of", "container", "engine_socket", "saved_probe", "write_left_at", "steps", "sent_no_write"} {
+	journalOnly := []string{
+		"stream", "incomplete", "only_reads", "judged_by", "copy_of", "container", "engine_socket", "saved_probe",
+		"write_left_at", "steps", "sent_no_write", "shared_intent",
+	}
+	for _, field := range journalOnly {
 		want = append(want, "Effects.effect."+field, "Commits.Changes.Evidence.effect."+field)
 	}
 
