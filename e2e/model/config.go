@@ -37,6 +37,9 @@ type Node struct {
 	Drift  float64       // of its clocks: 0.04 is 4 % fast
 	Wait   time.Duration // of its callers in the queue
 	Grace  time.Duration // with one, its callers have a command, and pause it
+	// HasControllers lets its callers name the kind controller. After a restore, the lease of any other interrupted
+	// caller is stored again, which this model takes for a second grant of its epoch. The simulator judges that case.
+	HasControllers bool
 }
 
 // Off names guards that the world defeats by lying to the product. A search must then fail.

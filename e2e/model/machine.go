@@ -118,6 +118,7 @@ func (m *machine) nextCaller() node.Start {
 		Request: node.Request{
 			ScopeRequest: node.ScopeRequest{Scope: must(scope.Parse(scopeName))},
 			Wait:         m.Wait,
+			IsController: m.HasControllers,
 			Holder:       lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("job-%d-%d", m.index, m.asked)},
 		},
 	}

@@ -26,6 +26,8 @@ func anyConfig(t *rapid.T) Config {
 			Drift:  rapid.Float64Range(-0.04, 0.04).Draw(t, "drift"),
 			Wait:   oneOf("wait", 0, 3*ttl),
 			Budget: lease.Budget{TTL: ttl, Margin: margin, Interval: ttl / 5, UncertainAfter: (ttl - margin) * 3 / 4},
+
+			HasControllers: true,
 		})
 	}
 	if rapid.Bool().Draw(t, "reconciling") {
