@@ -95,7 +95,7 @@ func (a *generator) drawAuthorityFeatures() {
 	a.drawFeature("consoles", 40, a.holdConsoles)
 	a.drawFeature("interrupted programs", 40, a.interruptProgram)
 	a.drawFeature("controllers", 50, a.nameControllers)
-	a.drawFeature("quick connections", 40, a.cutQuickConnections)
+	a.drawFeature("quick connections", 70, a.cutQuickConnections)
 	a.completeInventory()
 }
 
