@@ -18,7 +18,7 @@ func (f Facts) EndDelay(p Policy, l Lease, s Session) time.Duration {
 // has to wait for that.
 func (p Policy) heldConnectionTime(l Lease, s Session) time.Duration {
 	isUsedByJob := l.Purpose == Work && l.State != Granted && !l.IsShared()
-	mayRun := s.End == SessionOpen || s.End == SessionRevoked
+	mayRun := s.End != SessionClosed // a new session may be that of a copy of the node
 	isResetNext := p.OnUncleanEnd == CleanAfter && l.EndReason != ForcedUnreconciled
 	if isUsedByJob && mayRun && isResetNext {
 		return s.LongestGrace()
