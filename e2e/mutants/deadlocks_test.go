@@ -14,7 +14,7 @@ func deadlockGuards() []mutant {
 		{"S7: a handover grants what a holder asks for", "shared/lease/domain.go", " || r.Finishing", "", handovers},
 		{"S7: a holder's request goes before those that are held back", "shared/rules/waitqueue/waiter.go", "w.OrderAt.Add(-lead)", "w.OrderAt", handovers},
 		{"S7: the next job of a keep goes before a holder's request", "shared/rules/waitqueue/waiter.go", "-2 * lead", "-lead", handovers},
-		{"S7: a holder's request passes a full queue", decide + "submit.go", "w.Continues || w.Finishing {", "w.Continues {", handovers},
+		{"S7: a holder's request passes a full queue", decide + "submit.go", "return w.Continues || w.Finishing", "return w.Continues", handovers},
 		{"S7: a holder's request from before the handover is promoted", decide + "handover.go", "if !w.Finishing {", "if false {", handovers},
 		{"S7: who holds what a holder waits for finishes too", decide + "handover.go", "wanted[l.Scope] || ", "", handovers},
 		{"S7: who holds a device that a holder waits for finishes too", decide + "handover.go", "range devices.ListAwaitedScopes(w) {", "range w.Scopes() {", storyBreaks("sites-handover-waits-through-a-device", "deadlock")},

@@ -112,7 +112,7 @@ func (x *HolderIndex) ShortenForRequest(c Case, r AcquireRequest) Case {
 	x.hideShown()
 	ending := x.findLatest(&x.inGrace, x.countEndsNeeded(c, r))
 	blocker := x.findLatest(&x.working, 1)
-	return x.show(c, slices.Concat(x.findRelated(r.Lineage), ending, blocker))
+	return x.narrowCase(c, slices.Concat(x.findRelated(r.Lineage), ending, blocker))
 }
 
 // ShortenForLease is ShortenForRequest for the claim or the release of one lease.
@@ -122,7 +122,7 @@ func (x *HolderIndex) ShortenForLease(c Case, id string) Case {
 	if at, isKnown := x.byID[id]; isKnown {
 		positions = append(positions, at)
 	}
-	return x.show(c, positions)
+	return x.narrowCase(c, positions)
 }
 
 // countEndsNeeded returns a number of leases in their grace whose end leaves room for r, if any number does.
@@ -163,7 +163,8 @@ func (x *HolderIndex) findRelated(lineage string) []int {
 	return positions
 }
 
-func (x *HolderIndex) show(c Case, positions []int) Case {
+// narrowCase returns c with only the leases at these positions. The others count as hidden.
+func (x *HolderIndex) narrowCase(c Case, positions []int) Case {
 	x.shown = x.sortAsCase(positions)
 	for _, at := range x.shown {
 		x.hidden.remove(&x.rows[at])

@@ -48,8 +48,8 @@ func (n *endNote) remove() {
 	}
 }
 
-// take reads and removes the note of the previous process. It returns the zero LogEnd if this user has left none.
-func (n *endNote) take() (end sharedintent.LogEnd) {
+// readAndRemove returns the note of the previous process. It returns the zero LogEnd if this user has left none.
+func (n *endNote) readAndRemove() (end sharedintent.LogEnd) {
 	file, err := os.OpenFile(n.path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return sharedintent.LogEnd{}

@@ -98,7 +98,7 @@ func (j *Journal) endSharedIntents(end func() []effect.Effect) {
 
 // recoverSharedIntents returns the writes that follow the shared intents which the previous process has left open.
 func (j *Journal) recoverSharedIntents(left map[string]effect.Effect, log logContents) (writes []*write) {
-	noted := j.endNote.take()
+	noted := j.endNote.readAndRemove()
 	isWhole := log.damage == nil && sharedintent.IsLogWhole(toLogEnd(log.end), noted)
 	for _, id := range sortedKeys(left) {
 		e := sharedintent.Recover(left[id], isWhole, j.cfg.Clock.Now())

@@ -3,6 +3,7 @@
 package confine
 
 import (
+	"errors"
 	"net"
 	"os"
 	"testing"
@@ -19,10 +20,14 @@ func TestListListeners_FindsBothFamilies(t *testing.T) {
 			var cfg net.ListenConfig
 			cfg.SetMultipathTCP(false)
 			l, err := cfg.Listen(t.Context(), c.network, c.address)
-			if err != nil || c.network == "tcp" && l.Addr().(*net.TCPAddr).IP.To4() != nil {
+			if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EADDRNOTAVAIL) {
 				t.Skip("this machine has no IPv6")
 			}
+			require.NoError(t, err)
 			defer l.Close()
+			if c.network == "tcp" && l.Addr().(*net.TCPAddr).IP.To4() != nil {
+				t.Skip("this machine has no IPv6, so Go listens on IPv4 only")
+			}
 			fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 			require.NoError(t, err)
 			diag := diagSocket{file: os.NewFile(uintptr(fd), "diag")}

@@ -156,7 +156,7 @@ const (
 // mayReadHolders spaces out the polls in one queue that would read many rows. If each of many waiters read
 // them all, no connection of the store would be left for the sweeper.
 func (c *Coordinator) mayReadHolders(ctx context.Context, w waitqueue.Waiter, queue scope.Scope) (bool, error) {
-	if !c.holderReads.tryPause(queue, c.cfg.Engine.StoreNow(), 0) {
+	if c.holderReads.isPaused(queue, c.cfg.Engine.StoreNow()) {
 		return false, nil
 	}
 	rows := 0
@@ -186,6 +186,12 @@ type scopePauses struct {
 	until map[scope.Scope]time.Time
 }
 
+func (p *scopePauses) isPaused(sc scope.Scope, now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.until[sc].After(now)
+}
+
 // tryPause begins a pause. It returns false if the last one is not over.
 func (p *scopePauses) tryPause(sc scope.Scope, now time.Time, length time.Duration) bool {
 	p.mu.Lock()
@@ -197,9 +203,7 @@ func (p *scopePauses) tryPause(sc scope.Scope, now time.Time, length time.Durati
 	if p.until == nil {
 		p.until = map[scope.Scope]time.Time{}
 	}
-	if length > 0 {
-		p.until[sc] = now.Add(length)
-	}
+	p.until[sc] = now.Add(length)
 	return true
 }
 

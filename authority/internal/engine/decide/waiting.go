@@ -42,10 +42,13 @@ const maxCheckedScopes = 2 * maxGrantsPerTx
 func (s *txState) postponeSets(waiters []waitqueue.Waiter) {
 	clear(s.queues.postponed)
 	checked := 0
-	for _, w := range waitqueue.SortedByQueueOrder(waiters) {
-		if !w.IsSet() || !s.areAllScopesLocked(w) {
-			continue
+	var sets []waitqueue.Waiter
+	for _, w := range waiters {
+		if w.IsSet() && s.areAllScopesLocked(w) {
+			sets = append(sets, w)
 		}
+	}
+	for _, w := range waitqueue.SortedByQueueOrder(sets) {
 		if checked < maxCheckedScopes {
 			checked += len(w.ScopeRequests)
 			continue
