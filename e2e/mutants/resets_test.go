@@ -36,7 +36,7 @@ func resetGuards() []mutant {
 		{"a failed reset that is retried closes the device", healing, "rec.State, rec.Reason = Blocked, failure", "l.Unsettled = false", storyBreaks("device-heals", "FC-82")},
 		{"a reset follows a drain", due, "		return hasEnded\n", "		return false\n", storyBreaks("device-undrained", "FC-82")},
 		{"a reset follows an unused reservation", due, "return tookWholeScope && hasEnded && hasBegun", "return tookWholeScope && hasBegun && false", storyBreaks("device-reserved-and-unused", "FC-82")},
-		{"a reset that began before the lift does not count", due, "return l.hasMark(markTouched)", "return false", storyBreaks("device-undrained-during-its-reset", "FC-82")},
+		{"a reset that began before the lift does not count", due, "return l.WasTouched()", "return false", storyBreaks("device-undrained-during-its-reset", "FC-82")},
 		{"a keep remembers the lift", due, "		return marked\n", "		return Change{}\n", storyBreaks("device-undrained-while-kept", "FC-82")},
 		{"the reset after a lift ends no keep", due, "units < p.Slots()", "units <= p.Slots()", storyBreaks("device-undrained-while-kept", "expect")},
 		{"retries never stop", healing, "if !isRetried || ", "if CountFailedResets(c.Unsettled) >= 9 || !isRetried || ", storyBreaks("device-heals-after-a-power-cut", "expect")},
@@ -46,6 +46,7 @@ func resetGuards() []mutant {
 		{"a name that was granted before keeps its hook", unlisted, "if before.Epoch == 0 {", "if !isUnlisted {", storyBreaks("unlisted-device-keeps-its-hook", "FC-82")},
 		{"a name that is listed later gets its first reset", "authority/internal/engine/decide/reset.go", "case inventory.HasSkippedReset(rec):", "case false:", storyBreaks("unlisted-name-is-listed-later", "FC-82")},
 		{"an unclaimed grant leaves a skipped reset due", unlisted, "s.rememberOwedReset(ch, *granted)", "", storyBreaks("unlisted-name-is-listed-during-a-keep", "FC-82")},
+		{"a touch of a listed name needs a reset", unlisted, " || isTouched", " || isTouched && false", storyBreaks("unlisted-name-is-touched-while-it-is-listed", "FC-82")},
 		{"a force-release gives an unlisted name no hook", unlisted, "if a.Verb == VerbForceRelease {", "if false {", storyBreaks("unlisted-name-is-force-released", "expect")},
 	}
 }

@@ -38,7 +38,7 @@ func (l Lease) isTouchedSinceReset(hook hookResult) bool {
 	case hook == hookFailed: // the failure closes the scope
 		return false
 	case hook == hookSucceeded:
-		return l.hasMark(markTouched)
+		return l.WasTouched()
 	case l.State == Granted, l.IsKeep(): // nothing has run under it
 		return l.hasMark(markResetDue)
 	}
@@ -72,6 +72,9 @@ func (p Policy) EndsTouch(r reservation.Reservation) bool {
 	tookWholeScope := r.Kind == reservation.Units && p.Slots() == 1
 	return tookWholeScope && hasEnded && hasBegun
 }
+
+// WasTouched reports whether a reset follows the end of l, because somebody else may have touched its scope.
+func (l Lease) WasTouched() bool { return l.hasMark(markTouched) }
 
 // RequireReset takes a scope with a hook out of service, after a touch that has left no lease. Its holders go on,
 // and the reset follows their end. id is a fresh lease id, and why completes "it waits for its reset, because".
