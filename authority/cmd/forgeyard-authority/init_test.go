@@ -83,7 +83,7 @@ func TestInitPassesItsDirectoryToTheSidecar(t *testing.T) {
 	dir, printed := initialised(t)
 	require.Contains(t, printed, "| forgeyard-sidecar init --dir "+dir+" --provider all='connect://*'")
 	require.Contains(t, printed, "--join-line")
-	require.Contains(t, printed, "forgeyard run --confine ")
+	require.Contains(t, printed, "forgeyard run --scope acme/environment:prod --wait 30m -- ./deploy.sh\n")
 	require.FileExists(t, dir+"/ca.pem")
 }
 

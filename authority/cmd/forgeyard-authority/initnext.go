@@ -121,5 +121,5 @@ func printSidecarSteps(out io.Writer, dir string) {
 		fmt.Fprintf(out, "  forgeyard token create --tenant acme | %s %s   # or a sidecar here, without systemd\n",
 			defaultpath.CommandLine("forgeyard-sidecar", "init", "--dir", dir), defaultpath.CatchAllFlag)
 	}
-	fmt.Fprintf(out, "\nThen fence a script on the runner:\n  forgeyard run %s\n", defaultpath.CommandLine(defaultpath.FirstRunArguments("acme")...))
+	fmt.Fprintf(out, "\nThen fence a script on the runner:\n  forgeyard run %s\n", defaultpath.CommandLine(defaultpath.TeamRunArguments("acme")...))
 }

@@ -60,6 +60,12 @@ func FirstRunArguments(tenant string) []string {
 	return []string{"--confine", "--scope", tenant + "/environment:prod", "--", "./deploy.sh"}
 }
 
+// TeamRunArguments returns the arguments of the `forgeyard run` that both init commands print.
+// The manual teaches the same ones.
+func TeamRunArguments(tenant string) []string {
+	return []string{"--scope", tenant + "/environment:prod", "--wait", "30m", "--", "./deploy.sh"}
+}
+
 // ErrNotServing says that no dev authority serves from a directory.
 var ErrNotServing = errors.New("no dev authority serves")
 

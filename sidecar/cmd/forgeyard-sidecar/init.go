@@ -252,12 +252,15 @@ func (o initOptions) printFirstRun(out io.Writer, want setup.Options, tenants []
 	if len(tenants) > 0 {
 		tenant = tenants[0]
 	}
-	run = append(run, "--scope", tenant+"/environment:prod", "--wait", "1m", "--", "./deploy.sh")
+	run = append(run, defaultpath.TeamRunArguments(tenant)...)
 	who := ""
 	if want.Dir == packagedDir {
 		who = ", as " + cmp.Or(o.user, "root")
 	}
 	fmt.Fprintf(out, "\nTo fence a script%s:\n  %s\n", who, defaultpath.CommandLine(run...))
+	if needsConfine {
+		fmt.Fprintln(out, "\nThis run has --confine, because the default fence needs a helper program that only root can set up.")
+	}
 	if o.start && o.user == "" {
 		fmt.Fprintln(out, "\nIf your jobs run as another user, repeat the command with --user NAME.")
 	}

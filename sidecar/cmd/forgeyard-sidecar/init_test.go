@@ -75,7 +75,8 @@ func TestInit_PrintsARunWithTheSocketOfItsDirectory(t *testing.T) {
 	dir := dirWithCA(t)
 	out, err := runInit(t, "token", "--dir", dir)
 	require.NoError(t, err)
-	require.Contains(t, out, "forgeyard run --confine --socket "+dir+"/sidecar/sidecar.sock --scope ")
+	require.Contains(t, out, "forgeyard run --confine --socket "+dir+"/sidecar/sidecar.sock --scope acme/environment:prod --wait 30m -- ./deploy.sh\n")
+	require.Contains(t, out, "This run has --confine, because ")
 }
 
 func TestInitReadsTheCAFromAPipe(t *testing.T) {
