@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/loopssh"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/shared/host/defaultpath"
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
@@ -43,19 +44,43 @@ func TestTheReadmeRunsAsPrinted(t *testing.T) {
 // The pages on a team and on CI run in the suites packages and runners.
 func TestTheTutorialRunsAsPrinted(t *testing.T) {
 	t.Parallel()
+	followTutorial(t, "forgeyard run ")
+}
+
+func TestTheTutorialRunsWithTheFlagForReadersWithoutRoot(t *testing.T) {
+	t.Parallel()
+	followTutorial(t, "forgeyard run --confine ")
+}
+
+// followTutorial pastes the tutorial and the pages that continue it, and begins each of their runs with run.
+func followTutorial(t *testing.T, run string) {
 	if !ownnet.Enter(t) {
 		return
 	}
 	startWebServer(t)
 	sh := newNewcomer(t).openShell()
-	tutorial := readPage(t, "docs/tutorial.md")
-	sh.pastePage(tutorial, 8)
-	require.Equal(t, 2, strings.Count(sh.readScreen(), "web1 is deployed\n"), "the old job does not deploy")
+	readWithRun := func(name string) string { return strings.ReplaceAll(readPage(t, name), "forgeyard run ", run) }
+	sh.pastePage(readWithRun("docs/tutorial.md"), 9)
+	require.Equal(t, 3, strings.Count(sh.readScreen(), "web1 is deployed\n"), "the old job does not deploy again")
 	require.NotContains(t, sh.readScreen(), "WARN", "the log of the daemons goes to a file")
 
 	sh.pasteBlock("forgeyard dev &\n", "The dashboard is at ...")
-	sh.pastePage(readPage(t, "docs/blocked-scopes.md"), 3)
+	sh.pastePage(readWithRun("docs/blocked-scopes.md"), 3)
 	sh.pastePage(readPage(t, "docs/troubleshooting.md"), 1)
+}
+
+func TestTheFirstPages_TeachOneRun(t *testing.T) {
+	t.Parallel()
+	arguments := defaultpath.CommandLine(defaultpath.TeamRunArguments("acme")...)
+	// The README has the flag in its one run without root, and in the sentence that says why. The tutorial has only that sentence.
+	for name, mentions := range map[string]int{"README.md": 2, "docs/tutorial.md": 1, "docs/team.md": 0} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			page := readPage(t, name)
+			require.Contains(t, page, arguments+"\n", "both init commands print this run")
+			require.Equal(t, mentions, strings.Count(page, "--confine"))
+		})
+	}
 }
 
 func TestTheCorePagesStayShort(t *testing.T) {
