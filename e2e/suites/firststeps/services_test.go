@@ -85,7 +85,8 @@ func (g *guideReader) keepStaging() {
 	g.requireDone("shop my-fix", "search 8", "tested")
 }
 
-// rollBack has build 43 in the queue from before the freeze until after its end.
+// rollBack has build 43 in the queue from before the freeze until after its end. The suite packages runs
+// each step on the machine that it names.
 func (g *guideReader) rollBack() {
 	g.pasteBlock("forgeyard run "+prodShop+" --wait 1m --ordinal 42 -- ./deploy.sh shop 42 &\n", "deploying shop 42")
 	g.startWaitingJob("forgeyard run " + prodShop + " --wait 5m --ordinal 43 -- ./deploy.sh shop 43")
@@ -93,6 +94,7 @@ func (g *guideReader) rollBack() {
 	g.pasteBlock("touch end-42\n", "")
 	g.pasteBlock(g.takeBlock("sh"), "")
 	g.requireExit("forgeyard run "+prodShop+" --ordinal 42 -- ./deploy.sh shop 42", 117)
+	g.pasteBlock(g.takeBlock("sh"), "")
 	g.pasteBlock(g.takeBlock("sh"), "")
 	g.requireExit("wait $waiting", 117)
 	g.requireDone("shop 42", "shop 41", "shop 44")

@@ -10,7 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const teamPage = "../../../docs/team.md"
+const (
+	teamPage     = "../../../docs/team.md"
+	servicesPage = "../../../docs/guides/services.md"
+)
 
 // deployScript stays inside ssh if the job asks for that.
 const deployScript = `#!/bin/sh
@@ -50,8 +53,10 @@ func TestTeamPage_WorksAsPrinted(t *testing.T) {
 		},
 	}
 
-	team.runSection("2. Start the authority")
-	require.Contains(t, team.runSection("3. Join the runners"), "Node runner-1 has joined. Its sidecar runs, and starts with the machine.\n")
+	require.Contains(t, team.runSection("2. Start the authority"), fencedJob+"\n")
+	joined := team.runSection("3. Join the runners")
+	require.Contains(t, joined, "Node runner-1 has joined. Its sidecar runs, and starts with the machine.\n")
+	require.Contains(t, joined, fencedJob+"\n")
 	team.runSection("4. Connect the laptop")
 	require.LessOrEqual(t, len(team.commands), 8, team.commands)
 	require.NotRegexp(t, `[<>;&]|\b(sed|tee|edit)\b`, strings.Join(team.commands, "\n"), "one command on a line, and no edited file")
@@ -63,6 +68,7 @@ func TestTeamPage_WorksAsPrinted(t *testing.T) {
 
 	cancelDuringSSH(first)
 	reopenByMessages(second)
+	team.rollBack(first)
 
 	team.runSection("Add runners and operators later")
 	authority.runScript("until forgeyard --config ada.yaml status; do sleep 0.1; done") // a reload is asynchronous
@@ -79,6 +85,12 @@ func (m *team) runSection(heading string) (output string) {
 	m.Helper()
 	block := pageBlock.FindStringSubmatch(readSection(m.T, teamPage, heading))
 	require.NotNil(m, block, heading)
+	return m.runBlock(block)
+}
+
+// runBlock runs a match of pageBlock.
+func (m *team) runBlock(block []string) (output string) {
+	m.Helper()
 	place := block[1]
 	user := block[2]
 	script := m.pasteJoinLine(block[3])
@@ -92,6 +104,28 @@ func (m *team) runSection(heading string) (output string) {
 	}
 	m.Logf("%s\n%s", script, output)
 	return output
+}
+
+// rollBack runs each step of the rollback in the guide to many services, on the machine that the step names.
+func (m *team) rollBack(runner container) {
+	m.Helper()
+	section := readSection(m.T, servicesPage, "Roll back")
+	steps := pageBlock.FindAllStringSubmatch(section, -1)
+	require.Len(m, steps, 4)
+	require.Equal(m, len(steps), strings.Count(section, "```sh\n"), "each step must name its machine")
+	deployBuild := func(ordinal string) string {
+		return "forgeyard run --scope acme/environment:prod-shop --wait 1m --ordinal " + ordinal + " -- ./deploy.sh"
+	}
+
+	runner.runScript(deployBuild("42"))
+	m.runBlock(steps[0])
+	require.Contains(m, runner.failScript(117, deployBuild("43")), "build 42 breaks the login")
+	require.Contains(m, m.runBlock(steps[1]), "deployed from runner-1")
+	require.Contains(m, m.runBlock(steps[2]), "deployed from runner-1")
+	require.Contains(m, runner.failScript(117, deployBuild("45")), "build 42 breaks the login")
+	m.runBlock(steps[3])
+	runner.failScript(117, deployBuild("43"))
+	runner.runScript(deployBuild("45"))
 }
 
 // pasteJoinLine replaces the example of a join line with the printed one, which must differ only in its secrets.
