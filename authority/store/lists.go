@@ -123,6 +123,10 @@ type Summaries interface {
 	// LastLeases returns the n leases with the highest epochs of each scope, ended or not, the
 	// highest first. Its cost does not grow with the past of a scope.
 	LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error)
+	// LastJobs returns up to three leases of each scope, the highest epoch first. Two are ended jobs (IsEndedJob): the
+	// last for which lease.Lease.IsNamedSuccess is true, and the last for which it is false. The third is the lease
+	// with the OrdinalEpoch of the scope's record. Its cost does not grow with the past of a scope.
+	LastJobs(ctx context.Context, scopes []scope.Scope) (map[scope.Scope][]lease.Lease, error)
 	// OpenEffects lists the reported effects without an outcome whose leases are unsettled or have
 	// not ended, by id.
 	OpenEffects(ctx context.Context) ([]lease.Evidence, error)
@@ -135,6 +139,14 @@ type Summaries interface {
 	// Ordinals returns the first selected scopes by id that follow after and have an ordinal that has started
 	// or succeeded. It reads every scope.
 	Ordinals(ctx context.Context, of Selection, after scope.ID, limit int) ([]lease.Record, error)
+}
+
+// IsEndedJob reports whether an ordinary job has run under l, and has ended. That leaves out shared leases, keeps,
+// checks, resets, delegations, and grants that nobody has claimed.
+func IsEndedJob(l lease.Lease) bool {
+	hasRun := l.State == lease.Ended && l.EndReason != lease.Unclaimed
+	isOrdinary := l.Purpose == lease.Work && l.HasJob() && !l.IsShared()
+	return hasRun && isOrdinary
 }
 
 // Lookups is optional. Its reads use indexes and take no lock. Without it, the preview of a decision

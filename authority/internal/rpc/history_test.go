@@ -78,28 +78,6 @@ func TestExplain_NamesASuccessThatOnlyTheOrdinalShows(t *testing.T) {
 	require.Equal(t, rollback, b.lastSuccess().GetId())
 }
 
-func TestExplain_SearchesALongHistoryOnlyWithAnOrdinal(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs 2,000 jobs")
-	}
-	t.Parallel()
-	b := setup(t)
-	a := b.join("node-a", "acme")
-	ageHistory := func() {
-		for range 1000 {
-			a.runJob(t, workCommand(0, ""), succeeded())
-		}
-	}
-	a.runJob(t, workCommand(0, "deploy"), succeeded())
-	ageHistory()
-	require.Nil(t, b.lastSuccess())
-
-	a.runJob(t, workCommand(42, ""), succeeded())
-	rollback := a.runJob(t, workCommand(0, "rollback"), succeeded())
-	ageHistory()
-	require.Equal(t, rollback, b.lastSuccess().GetId())
-}
-
 func TestListLeases_ShowsTheOperationOfARequestThatWaited(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

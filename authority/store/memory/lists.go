@@ -56,14 +56,10 @@ func (r *records) selectLeases(f store.LeaseFilter) []*lease.Lease {
 	} else if f.Ended {
 		rows = r.leases.scan(matchAll)
 	}
-	if f.AmongLast > 0 && len(rows) > f.AmongLast {
-		newestFirst := func(a, b *lease.Lease) int { return cmp.Compare(b.Epoch, a.Epoch) }
-		rows = slices.SortedFunc(slices.Values(rows), newestFirst)[:f.AmongLast]
-	}
 	search := store.ParseSearch(f.Search)
 	return filterRows(rows, func(l *lease.Lease) bool {
 		isTooNew := !f.AcquiredBefore.IsZero() && l.AcquiredAt.UnixMicro() >= f.AcquiredBefore.UnixMicro()
-		if isTooNew || f.NamedSuccess && !l.IsNamedSuccess() {
+		if isTooNew {
 			return false
 		}
 		return matchesField(f.Scope, l.Scope) && matchesField(f.Node, l.Node) && matchesField(f.State, l.State) && matchesHolder(f.Holder, l.Holder) &&
@@ -196,6 +192,28 @@ func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (ma
 		for _, sc := range scopes {
 			all := db.leasesOfScope.of[sc]
 			out[sc] = db.leases.cloneRows(reversed(all[max(len(all)-n, 0):]))
+		}
+		return out
+	})
+}
+
+func (s *Store) LastJobs(ctx context.Context, scopes []scope.Scope) (map[scope.Scope][]lease.Lease, error) {
+	return runRead(ctx, s, "LastJobs", func(db *Database) map[scope.Scope][]lease.Lease {
+		out := make(map[scope.Scope][]lease.Lease, len(scopes))
+		for _, sc := range scopes {
+			rec, _ := db.scopes.get(sc)
+			seen := map[bool]bool{} // by IsNamedSuccess
+			var last []*lease.Lease
+			for _, l := range slices.Backward(db.leasesOfScope.of[sc]) {
+				isLastOfItsKind := store.IsEndedJob(*l) && !seen[l.IsNamedSuccess()]
+				if isLastOfItsKind {
+					seen[l.IsNamedSuccess()] = true
+				}
+				if isLastOfItsKind || l.Epoch == rec.OrdinalEpoch {
+					last = append(last, l)
+				}
+			}
+			out[sc] = db.leases.cloneRows(last)
 		}
 		return out
 	})

@@ -116,6 +116,27 @@ func TestNoQueryReadsWhatHasEnded(t *testing.T) {
 	}
 }
 
+func TestLastJobs_ReadsFewRowsHoweverManyLeasesHaveFollowed(t *testing.T) {
+	t.Parallel()
+	conn := connectToMigrated(t)
+	// On scope 1, a success is followed by 1,000 other jobs, and then by 1,000 shared ones.
+	_, err := conn.Exec(t.Context(), history+`;
+		INSERT INTO lease (id, scope_id, scope, slots, exclusive, holder_kind, holder_id, session, node, epoch, purpose, state, acquired_at, claim_by,
+			drain_generation, drain_version, end_reason, ended_by, end_detail, unknown_effects, ordinal, marks)
+		SELECT 'x' || i, sha256('1'), 'acme/custom:x', ARRAY[CASE WHEN i > 1000 THEN 1048576 ELSE 0 END], false, 'run', 'web', 's', 'n', 10000 + i,
+			'work', 'ended', now(), now(), 0, 0, 'released', '', '', 0, (i = 0)::integer, '{"result":"succeeded"}' FROM generate_series(0, 2000) i;
+		PREPARE jobs AS `+lastJobs)
+	require.NoError(t, err)
+	for _, setUp := range []string{`SELECT 'stale statistics'`, `ANALYZE`, `SET plan_cache_mode = force_generic_plan`} {
+		_, err = conn.Exec(t.Context(), setUp)
+		require.NoError(t, err)
+		var plans []struct{ Plan step }
+		require.NoError(t, conn.QueryRow(t.Context(), `EXPLAIN (ANALYZE, FORMAT JSON) EXECUTE jobs(ARRAY[sha256('1'), sha256('2')])`).Scan(&plans))
+		require.InDelta(t, 3, plans[0].Plan.Rows, 0, setUp)
+		require.LessOrEqual(t, plans[0].Plan.read(), 6.0, setUp)
+	}
+}
+
 func TestDataLoss_ReadsNoIdleScope(t *testing.T) {
 	t.Parallel()
 	conn := connectToMigrated(t)

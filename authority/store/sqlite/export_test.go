@@ -48,6 +48,9 @@ func FewEndsQuery(f store.LeaseFilter) string {
 // LastLeasesQuery is the query of LastLeases.
 const LastLeasesQuery = lastLeases
 
+// LastJobsQuery is the query of LastJobs.
+const LastJobsQuery = lastJobs
+
 // Plan tells how SQLite would read what the query asks for.
 func (s *Store) Plan(ctx context.Context, query string) ([]string, error) {
 	bare := regexp.MustCompile(`\?\d*|:[a-z]+`).ReplaceAllString(query, "NULL")

@@ -96,6 +96,21 @@ func TestLastLeases_ReadsNewestRowsByIndex(t *testing.T) {
 	require.Equal(t, 1, strings.Count(plan, "TEMP B-TREE FOR ORDER BY"), "only the result is sorted:\n%s", plan)
 }
 
+func TestLastJobs_ReadsThreeRowsOfEachScopeByIndex(t *testing.T) {
+	t.Parallel()
+	s, err := sqlitetest.Open(t.Context(), config(t))
+	require.NoError(t, err)
+	defer s.Close()
+	steps, err := s.Plan(t.Context(), sqlite.LastJobsQuery)
+	require.NoError(t, err)
+	plan := strings.Join(steps, "\n")
+	require.Regexp(t, `SEARCH c USING .*\(id=\?\)`, plan)
+	require.Regexp(t, `SEARCH l USING .*\(id=\?\)`, plan)
+	require.Equal(t, 2, strings.Count(plan, "lease_ended_job (scope_id=? AND <expr>=?)"), plan)
+	require.Contains(t, plan, "lease_epoch (scope_id=? AND epoch=?)")
+	require.Equal(t, 1, strings.Count(plan, "TEMP B-TREE FOR ORDER BY"), "only the result is sorted:\n%s", plan)
+}
+
 func TestSet_LooksKnownIDsUpInTheSmallRows(t *testing.T) {
 	t.Parallel()
 	s, err := sqlitetest.Open(t.Context(), config(t))

@@ -16,6 +16,8 @@ import (
 func summaryCases() []Case {
 	return []Case{
 		{"summaries: the last leases of each scope, the newest first", testLastLeasesNewestFirst},
+		{"summaries: which leases are ended jobs and named successes", testLastJobsByKind},
+		{"summaries: the last jobs of many scopes, and the lease of the ordinal", testLastJobsOfManyScopes},
 		{"summaries: open effects are those of leases that still count", testOpenEffectsSkipSettledLeases},
 		{"summaries: scopes are found by pattern and text, and counted", testFindScopesByPatternAndText},
 		{"summaries: the scopes with an ordinal come in pages", testOrdinalsArePaged},

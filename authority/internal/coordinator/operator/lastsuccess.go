@@ -3,31 +3,63 @@ package operator
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// maxSearchedForSuccess bounds the search for the last success, which no index serves.
-const maxSearchedForSuccess = 20000
+// lastWork says what is live in a scope.
+type lastWork struct {
+	// Success is the last lease that has succeeded with an ordinal or an operation. It is nil if that is unknown.
+	Success *lease.Lease
+	// RanSince is the last ordinary job that was granted after Success and has ended, or nil.
+	RanSince *lease.Lease
+}
 
-// findLastSuccess returns the last lease of the scope that has succeeded with an ordinal or an operation, or nil.
-// past has its last ended leases, the highest epoch first.
-//
-// Only a scope with an ordinal is searched beyond past. It has had a success, at which the search stops. Most other
-// scopes have nothing to find, so each search would read their whole history.
-func (c *Coordinator) findLastSuccess(ctx context.Context, rec lease.Record, past []lease.Lease) (last *lease.Lease, err error) {
-	hasOlderLeases := len(past) == lastGranted
-	if i := slices.IndexFunc(past, lease.Lease.IsNamedSuccess); i >= 0 {
-		last = new(past[i])
-	} else if hasOlderLeases && rec.Ordinal != 0 {
-		last, err = c.findNewestLease(ctx, store.LeaseFilter{Scope: rec.Scope, NamedSuccess: true, AmongLast: maxSearchedForSuccess})
+// loadLastWork reads the scopes of these records in one query. A scope without a known success has the zero value.
+func (c *Coordinator) loadLastWork(ctx context.Context, records []lease.Record) (map[scope.Scope]lastWork, error) {
+	scopes := make([]scope.Scope, len(records))
+	for i, rec := range records {
+		scopes[i] = rec.Scope
 	}
-	if err == nil && knowsLaterSuccess(rec, last) {
-		return c.findLateSuccess(ctx, rec)
+	jobs, err := c.cfg.Store.LastJobs(ctx, scopes)
+	if err != nil {
+		return nil, fmt.Errorf("find the last success: %w", err)
 	}
-	return last, err
+	work := make(map[scope.Scope]lastWork, len(records))
+	for _, rec := range records {
+		work[rec.Scope] = selectLastWork(rec, jobs[rec.Scope])
+	}
+	return work, nil
+}
+
+func (c *Coordinator) findLastSuccess(ctx context.Context, rec lease.Record, _ []lease.Lease) (*lease.Lease, error) {
+	work, err := c.loadLastWork(ctx, []lease.Record{rec})
+	return work[rec.Scope].Success, err
+}
+
+// selectLastWork takes the result of store.Summaries.LastJobs.
+func selectLastWork(rec lease.Record, jobs []lease.Lease) lastWork {
+	success := findLease(jobs, lease.Lease.IsNamedSuccess)
+	if knowsLaterSuccess(rec, success) {
+		success = findLease(jobs, func(l lease.Lease) bool { return isLateSuccess(rec, l) })
+	}
+	if success == nil {
+		return lastWork{}
+	}
+	ranSince := findLease(jobs, func(l lease.Lease) bool { return l.Epoch > success.Epoch && store.IsEndedJob(l) })
+	return lastWork{Success: success, RanSince: ranSince}
+}
+
+// findLease returns the first lease that has ended and matches, or nil.
+func findLease(leases []lease.Lease, matches func(lease.Lease) bool) *lease.Lease {
+	for _, l := range leases {
+		if l.State == lease.Ended && matches(l) {
+			return &l
+		}
+	}
+	return nil
 }
 
 // knowsLaterSuccess reports whether the scope has recorded an ordinal after the lease last, which may be nil. That
@@ -39,32 +71,11 @@ func knowsLaterSuccess(rec lease.Record, last *lease.Lease) bool {
 	return last == nil || last.Epoch < rec.OrdinalEpoch
 }
 
-// findLateSuccess returns the last lease whose ordinal was recorded, if that lease lacks the result. Its node or an
-// operator has then reported the success after its end. Otherwise it returns nil.
-func (c *Coordinator) findLateSuccess(ctx context.Context, rec lease.Record) (*lease.Lease, error) {
-	l, err := c.findNewestLease(ctx, store.LeaseFilter{Scope: rec.Scope, After: &store.Cursor{Epoch: rec.OrdinalEpoch + 1}})
-	if l == nil || l.Epoch != rec.OrdinalEpoch {
-		return nil, err
-	}
+// isLateSuccess reports whether l is the last lease whose ordinal was recorded, and lacks the result. Its node or an
+// operator has then reported the success after its end.
+func isLateSuccess(rec lease.Record, l lease.Lease) bool {
 	isRecorded := l.Ordinal != 0 && l.Ordinal <= rec.Ordinal // after a data loss the epoch can be a guess
-	if !isRecorded || l.State != lease.Ended || l.IsNamedSuccess() {
-		return nil, nil
-	}
-	return l, nil
-}
-
-// findNewestLease searches the history of one scope. It returns nil if no lease matches.
-func (c *Coordinator) findNewestLease(ctx context.Context, f store.LeaseFilter) (*lease.Lease, error) {
-	f.Ended = true
-	f.Limit = 1
-	found, err := c.cfg.Store.Leases(ctx, f)
-	if err != nil {
-		return nil, fmt.Errorf("find the last success: %w", err)
-	}
-	if len(found) == 0 {
-		return nil, nil
-	}
-	return &found[0], nil
+	return l.Epoch == rec.OrdinalEpoch && isRecorded && !l.IsNamedSuccess()
 }
 
 // adviseLastSuccess says what is live, and who has put it there. After a rollback that is not the highest ordinal.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -26,5 +27,28 @@ func TestKnowsLaterSuccess_OnlyIfAnOrdinalWasRecordedAfterTheLease(t *testing.T)
 			t.Parallel()
 			require.Equal(t, tc.want, knowsLaterSuccess(tc.rec, tc.last))
 		})
+	}
+}
+
+func TestSelectLastWork_NamesTheJobAfterAKnownSuccess(t *testing.T) {
+	t.Parallel()
+	job := func(e epoch.Epoch, ordinal uint64, result string) *lease.Lease {
+		return &lease.Lease{Epoch: e, Ordinal: ordinal, State: lease.Ended, Purpose: lease.Work, Marks: lease.Marks{"result": result}}
+	}
+	earlier, success, late, failed := job(1, 0, "failed"), job(2, 41, "succeeded"), job(3, 42, ""), job(4, 43, "failed")
+	for name, tc := range map[string]struct {
+		rec  lease.Record
+		jobs []lease.Lease
+		want lastWork
+	}{
+		"no success":               {lease.Record{}, []lease.Lease{*failed}, lastWork{}},
+		"a job before the success": {lease.Record{Ordinal: 41, OrdinalEpoch: 2}, []lease.Lease{*success, *earlier}, lastWork{Success: success}},
+		"a job after the success":  {lease.Record{Ordinal: 41, OrdinalEpoch: 2}, []lease.Lease{*failed, *success}, lastWork{success, failed}},
+		"a late success":           {lease.Record{Ordinal: 42, OrdinalEpoch: 3}, []lease.Lease{*late, *success}, lastWork{Success: late}},
+		"a job after a late one":   {lease.Record{Ordinal: 42, OrdinalEpoch: 3}, []lease.Lease{*failed, *late, *success}, lastWork{late, failed}},
+		"a lost success":           {lease.Record{Ordinal: 42, OrdinalEpoch: 3}, []lease.Lease{*failed, *success}, lastWork{}},
+		"a guessed epoch":          {lease.Record{Ordinal: 42, OrdinalEpoch: 4}, []lease.Lease{*failed, *success}, lastWork{}},
+	} {
+		t.Run(name, func(t *testing.T) { require.Equal(t, tc.want, selectLastWork(tc.rec, tc.jobs)) })
 	}
 }

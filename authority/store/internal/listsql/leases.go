@@ -26,27 +26,12 @@ func (d Dialect) Leases(columns string, f store.LeaseFilter) List {
 		order = fmt.Sprintf(d.Unsorted, order)
 	}
 	where := allOf(d.leaseConditions(f), onlyIf(f.After != nil, sqlCondition(order+` < ?`, last)))
-	table, tableArgs := leaseTable(f)
-	where.args = append(tableArgs, where.args...)
-	return List{parts: []Query{d.buildQuery(`SELECT `+columns+` FROM `+table, where, ` ORDER BY `+order+` DESC`)}, limit: f.Limit}
-}
-
-// leaseTable returns the rows in which a filter searches, named l, and the arguments of that text. The LIMIT bounds
-// the cost whichever plan the database chooses for the conditions.
-func leaseTable(f store.LeaseFilter) (string, []any) {
-	if f.AmongLast == 0 {
-		return `lease l`, nil
-	}
-	id := f.Scope.ID()
-	return fmt.Sprintf(`(SELECT * FROM lease WHERE scope_id = ? ORDER BY epoch DESC LIMIT %d) l`, f.AmongLast), []any{id[:]}
+	return List{parts: []Query{d.buildQuery(`SELECT `+columns+` FROM lease l`, where, ` ORDER BY `+order+` DESC`)}, limit: f.Limit}
 }
 
 // CountLeases returns the query for one number.
 func (d Dialect) CountLeases(f store.LeaseFilter) Query {
-	table, tableArgs := leaseTable(f)
-	where := d.leaseConditions(f)
-	where.args = append(tableArgs, where.args...)
-	return d.buildCountQuery(table, where, f.MaxCount)
+	return d.buildCountQuery(`lease l`, d.leaseConditions(f), f.MaxCount)
 }
 
 // LeaseIDBefore returns the query for one id or none.
@@ -82,7 +67,6 @@ func (d Dialect) leaseConditions(f store.LeaseFilter) condition {
 		equalIfSet(`l.node`, f.Node), d.matchesLeaseState(f.State), matchesHolder(store.HolderKindColumn, `l.holder_id`, f.Holder),
 		onlyIf(!f.AliveAfter.IsZero(), d.wasAliveAfter(f.AliveAfter)),
 		onlyIf(!f.AcquiredBefore.IsZero(), sqlCondition(`l.acquired_at < ?`, d.Time(f.AcquiredBefore))),
-		onlyIf(f.NamedSuccess, d.isNamedSuccess()),
 		onlyIf(f.FromID != "", sqlCondition(`l.id >= ?`, f.FromID)), d.matchesLease(f.Search))
 }
 
@@ -92,13 +76,6 @@ func (d Dialect) wasAliveAfter(t time.Time) condition {
 		return sqlCondition(`l.id IN (`+held+` UNION ALL `+ended+`)`, d.Time(t))
 	}
 	return anyOf(sqlCondition(notEnded), sqlCondition(endedAfter, d.Time(t)))
-}
-
-// isNamedSuccess is lease.Lease.IsNamedSuccess. It searches the JSON of the marks, in which no value has a bare quote.
-func (d Dialect) isNamedSuccess() condition {
-	isNamed := anyOf(sqlCondition(`l.ordinal <> 0`), d.matchesFolded(`l.marks`, `*"operation":"*`))
-	hasSucceeded := d.matchesFolded(`l.marks`, `*"result":"succeeded"*`)
-	return allOf(isNamed, equalIfSet(`l.purpose`, lease.Work), notTrue(d.isSharedLease()), hasSucceeded)
 }
 
 func (d Dialect) isSharedLease() condition {

@@ -113,6 +113,15 @@ func ScanLease(r Row) (lease.Lease, error) { return leaseTable.scan(r) }
 // NewLeaseScanner returns ScanLease for the many rows of one query.
 func NewLeaseScanner() ScanFunc[lease.Lease] { return leaseTable.newScanner() }
 
+// GroupByScope keeps the order of the leases of each scope.
+func GroupByScope(leases []lease.Lease) map[scope.Scope][]lease.Lease {
+	out := map[scope.Scope][]lease.Lease{}
+	for _, l := range leases {
+		out[l.Scope] = append(out[l.Scope], l)
+	}
+	return out
+}
+
 // ScanHeldCount reads a row of listsql.Dialect.HeldBySession.
 func ScanHeldCount(r Row) (c Count[string], err error) {
 	err = r.Decode(&c.key, &c.n)
