@@ -71,17 +71,19 @@ func (d *Dashboard) sendFile(w http.ResponseWriter, r *request, v view) {
 	panic(http.ErrAbortHandler)
 }
 
-// listExportFormats returns the values of the parameter as for which a page responds with a file.
-func listExportFormats(page string) []string {
+// describeExport returns the values of the parameter as for which a page responds with a file, and its other parameters.
+func describeExport(page string) (formats, parameters []string) {
 	switch page {
-	case "scopes", "trends", "device-trends":
-		return []string{"csv", "json"}
+	case "scopes":
+		return []string{"csv", "json"}, []string{"q"}
+	case "trends", "device-trends":
+		return []string{"csv", "json"}, []string{"q", "period"}
 	case "leases":
-		return []string{"csv"}
+		return []string{"csv"}, []string{"q", "state", "kind", "waiting", "node", "since", "until", "sort"}
 	case "audit":
-		return []string{"text"}
+		return []string{"text"}, []string{"q", "by", "action", "since", "until"}
 	}
-	return nil
+	return nil, nil
 }
 
 // exportFormat returns the format that the address asks for. It is empty for a page, and for every form.
@@ -92,16 +94,25 @@ func (r *request) exportFormat() string {
 	return r.Value("as")
 }
 
-func (r *request) checkExportFormat(page string) error {
+// checkExport refuses a format or a parameter that the export of a page does not have.
+func (r *request) checkExport(page string) error {
 	format := r.exportFormat()
-	formats := listExportFormats(page)
-	if format == "" || slices.Contains(formats, format) {
+	if format == "" {
 		return nil
 	}
+	formats, parameters := describeExport(page)
 	if len(formats) == 0 {
 		return &input.Error{Field: "as", Value: format, Problem: "this page has no export; leave the parameter out"}
 	}
-	return &input.Error{Field: "as", Value: format, Problem: "must be " + strings.Join(formats, " or ") + " on this page"}
+	if !slices.Contains(formats, format) {
+		return &input.Error{Field: "as", Value: format, Problem: "must be " + strings.Join(formats, " or ") + " on this page"}
+	}
+	for name := range r.URL.Query() {
+		if err := input.CheckOneOf("parameter", name, append(parameters, "as")); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // exportToken returns the bearer token of a request for an export. Pages and forms need a session.

@@ -16,7 +16,7 @@ import (
 // loadExport gets an export of two batches. Then the next read returns lastErr.
 func loadExport(t *testing.T, format string, lastErr error) (body string, _ error) {
 	d := &Dashboard{Config: Config{Log: zap.NewNop()}}
-	batches := [][][]any{{{"a", 1}, {"=b", 2}}, {{"c", 3}}}
+	batches := [][][]any{{{"a", 1}, {"=b", 2}}, {{"c;=1", 3}}}
 	readBatch := func(context.Context) ([][]any, error) {
 		if len(batches) == 0 {
 			return nil, lastErr
@@ -42,8 +42,8 @@ func loadExport(t *testing.T, format string, lastErr error) (body string, _ erro
 func TestStreamExport(t *testing.T) {
 	t.Parallel()
 	for format, want := range map[string]string{
-		"csv":  "\uFEFFname,count\na,1\n'=b,2\nc,3\n",
-		"json": `{"period":"day","rows":[{"count":1,"name":"a"},{"count":2,"name":"=b"},{"count":3,"name":"c"}],"until":7}` + "\n",
+		"csv":  "\uFEFFname,count\na,1\n'=b,2\nc\\x3b=1,3\n",
+		"json": `{"period":"day","rows":[{"count":1,"name":"a"},{"count":2,"name":"=b"},{"count":3,"name":"c;=1"}],"until":7}` + "\n",
 	} {
 		t.Run(format+" has all batches", func(t *testing.T) {
 			body, err := loadExport(t, format, nil)

@@ -114,9 +114,10 @@ func formatCSVValue(value any) string {
 	return fmt.Sprint(value)
 }
 
-// escapeCSVCell keeps a spreadsheet from running a text as a formula (OWASP, "CSV Injection").
+// escapeCSVCell keeps a spreadsheet from running a text as a formula (OWASP, "CSV Injection"). It also escapes
+// semicolons, like tabs: an import that splits at those ignores the quotes around a cell.
 func escapeCSVCell(text string) string {
-	text = safetext.Visible(text)
+	text = strings.ReplaceAll(safetext.Visible(text), ";", `\x3b`)
 	first, _ := utf8.DecodeRuneInString(strings.TrimSpace(text)) // an import may trim the cell
 	if strings.ContainsRune("=+-@＝＋－＠", first) {
 		return "'" + text

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
@@ -44,6 +45,9 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 		State: newFilterSelect(r, "State", "state", "all", overview.Owned, overview.Overdue, overview.Silent, overview.Uncertain, overview.Flapping,
 			overview.Draining, overview.Cleaning, overview.Claimed, stateEnded),
 	}
+	if err := data.checkFiltersApply(r); err != nil {
+		return view{}, err
+	}
 	v := view{Template: "leases", Nav: "leases", Shape: fixedShape, Data: &data}
 	if data.State.Chosen == stateEnded && r.Value("as") == "csv" {
 		return d.exportEndedLeases(r)
@@ -64,6 +68,27 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 	}
 	data.Usual, err = d.Overview.Usual(r.Context(), data.Rows)
 	return v, err
+}
+
+// checkFiltersApply refuses an export with a filter that its state lacks. A page gets such a filter from its form
+// when the user changes the state, so it only removes the filter from its links.
+func (f leasesData) checkFiltersApply(r *request) error {
+	isUnused := map[string]bool{"since": r.Value("since") != "", "until": r.Value("until") != ""}
+	if f.State.Chosen == stateEnded {
+		isUnused = map[string]bool{f.Kind.Name: !f.Kind.selectsAll(), f.Waited.Name: !f.Waited.selectsAll()}
+	}
+	query := r.URL.Query()
+	for name := range r.URL.Query() {
+		if !isUnused[name] {
+			continue
+		}
+		if r.wantsExport() {
+			return &input.Error{Field: name, Value: input.Clip(r.Value(name)), Problem: "is no filter of leases with state=" + f.State.Chosen}
+		}
+		query.Del(name)
+		r.URL.RawQuery = query.Encode()
+	}
+	return nil
 }
 
 // endedSearchBudget is how long the list of ended leases searches before it offers to continue.
@@ -153,12 +178,12 @@ func listLeaseColumns() []string {
 }
 
 func toHeldLeasesExport(rows []*overview.Held) export {
-	e := export{Name: "leases", Columns: append(listLeaseColumns(), "shared", "ordinal", "operation")}
+	e := export{Name: "leases", Columns: append(listLeaseColumns(), "shared", "ordinal", "operation", "epoch_text")}
 	for _, h := range rows {
 		l := h.Lease
 		row := []any{string(h.State), h.Of.Name, l.Holder.String(), l.Node, l.Epoch.Short(),
 			l.AcquiredAt.UTC().Format(time.RFC3339), len(h.Of.Queue), l.Origin.By, l.Origin.Link, l.IsShared()}
-		e.Rows = append(e.Rows, appendWorkCells(row, *l))
+		e.Rows = append(e.Rows, appendLastCells(row, *l))
 	}
 	return e
 }
@@ -170,7 +195,7 @@ const endedBatchRows = 2000
 // those of the export of held leases, but the epoch is in full.
 func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
 	columns := append(listLeaseColumns(), "ended", "end_reason", "result", "exit_code", "waited_seconds", "sent_writes", "rejected_writes", "shared",
-		"ordinal", "operation")
+		"ordinal", "operation", "epoch_text")
 	q, err := d.parseEndedLeasesQuery(r, r.Value("q"))
 	if err != nil {
 		return view{}, err
@@ -199,16 +224,17 @@ func toEndedExportRow(l lease.Lease) []any {
 	for _, cell := range formatJobCells(l) {
 		row = append(row, cell)
 	}
-	return appendWorkCells(append(row, l.IsShared()), l)
+	return appendLastCells(append(row, l.IsShared()), l)
 }
 
-// appendWorkCells adds the ordinal and the operation of l. A cell is empty if l has none.
-func appendWorkCells(row []any, l lease.Lease) []any {
+// appendLastCells adds the ordinal and the operation of l, which can be empty, and its epoch as text. A spreadsheet
+// rounds a number to 15 digits.
+func appendLastCells(row []any, l lease.Lease) []any {
 	ordinal := ""
 	if l.Ordinal != 0 {
 		ordinal = strconv.FormatUint(l.Ordinal, 10)
 	}
-	return append(row, ordinal, string(l.Operation()))
+	return append(row, ordinal, string(l.Operation()), "epoch "+l.Epoch.String())
 }
 
 // formatJobCells returns the five cells that describe the job. A number that is unknown stays empty, so that

@@ -3,6 +3,7 @@ package dashboard
 import (
 	"cmp"
 	"html/template"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -103,10 +104,17 @@ func newFilterSelect[T ~string](r *request, label, name string, options ...T) fi
 	for _, o := range options {
 		c.Options = append(c.Options, string(o))
 	}
-	if slices.Contains(c.Options, r.Value(name)) {
-		c.Chosen = r.Value(name)
-	}
+	c.Chosen = cmp.Or(r.readFilter(name, c.Options), c.Chosen)
 	return c
+}
+
+// readFilter returns a parameter if it is one of the options, or else "". An unknown value sets r.filterErr.
+func (r *request) readFilter(name string, options []string) string {
+	if err := input.CheckFilter(name, r.Value(name), options); err != nil {
+		r.filterErr = err
+		return ""
+	}
+	return r.Value(name)
 }
 
 func (c filterSelect) selectsAll() bool { return c.Chosen == c.Options[0] }
@@ -128,7 +136,8 @@ func firstN[T any](rows []T, n int) []T { return rows[:min(len(rows), n)] }
 // sortByRequestedColumn sorts rows in place by the column that the request names. Without one they
 // keep their order.
 func sortByRequestedColumn[T any](r *request, rows []T, columns map[string]func(a, b T) int) {
-	if compare := columns[r.Value("sort")]; compare != nil {
+	names := append(slices.Sorted(maps.Keys(columns)), "state") // the order that the rows have
+	if compare := columns[r.readFilter("sort", names)]; compare != nil {
 		slices.SortStableFunc(rows, compare)
 	}
 }

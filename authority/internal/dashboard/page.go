@@ -46,6 +46,8 @@ type request struct {
 
 	// untimed is the context without pageTimeout, for an export that takes as long as its reader does.
 	untimed context.Context
+	// filterErr replaces the response of the handler. A list that ignored a filter would pass for the filtered one.
+	filterErr error
 }
 
 // view is a page, a redirect or a file.
@@ -113,7 +115,7 @@ func (d *Dashboard) signedInHandler(name string, h handler) http.Handler {
 		if !ok {
 			return rejection, nil
 		}
-		if err := r.checkExportFormat(name); err != nil { // else a token could get any page
+		if err := r.checkExport(name); err != nil { // else a token could get any page
 			return view{}, err
 		}
 		if r.Method == http.MethodPost && !r.Sent(r.PostFormValue("secret")) {
@@ -128,7 +130,8 @@ func (d *Dashboard) signedInHandler(name string, h handler) http.Handler {
 		if r.Board, err = d.Overview.Latest(r.Context(), r.User); err != nil && name != "authority" { // the checks say what is wrong with the store
 			return view{}, err
 		}
-		return h(r)
+		v, err := h(r)
+		return v, cmp.Or(r.filterErr, err)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -74,6 +75,13 @@ func TestExport_AcceptsABearerTokenWithItsRoles(t *testing.T) {
 		{http.MethodGet, "/scopes?as=xml", "developer", http.StatusBadRequest, "must be csv or json"},
 		{http.MethodGet, "/freeze?as=json", "oncall-1", http.StatusBadRequest, "has no export"},
 		{http.MethodGet, "/leases?as=json", "developer", http.StatusBadRequest, "must be csv on this page"},
+		{http.MethodGet, "/leases?state=bogus&as=csv", "developer", http.StatusBadRequest, "must be one of"},
+		{http.MethodGet, "/leases?sort=bogus&as=csv", "developer", http.StatusBadRequest, "must be one of"},
+		{http.MethodGet, "/audit?action=bogus&as=text", "developer", http.StatusBadRequest, "must be one of"},
+		{http.MethodGet, "/scopes?state=blocked&as=json", "developer", http.StatusBadRequest, "must be one of"},
+		{http.MethodGet, "/leases?since=2h+ago&as=csv", "developer", http.StatusBadRequest, "is no filter of leases"},
+		{http.MethodGet, "/leases?state=ended&kind=device&as=csv", "developer", http.StatusBadRequest, "is no filter of leases"},
+		{http.MethodGet, "/leases?state=ended&kind=all&waiting=any&as=csv", "developer", http.StatusOK, "end_reason"},
 		{http.MethodGet, "/scopes?as=json", "nobody", http.StatusUnauthorized, "not known"},
 	} {
 		status, body := s.requestWithToken(c.method, c.path, tokenOf(c.user))
@@ -81,4 +89,29 @@ func TestExport_AcceptsABearerTokenWithItsRoles(t *testing.T) {
 		assert.Contains(t, body, c.text, c.path)
 		assert.Equal(t, strings.HasSuffix(c.path, "as=json"), json.Valid([]byte(body)), c.path)
 	}
+}
+
+func TestLists_RefuseAnUnknownFilter(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, cluster.Serving{})
+	s.mustRunJob(s.startNode("node-a", "", steadySession()), "--scope", prod)
+	v := s.signInAs("oncall-1")
+	for _, path := range []string{
+		"/leases?state=", "/leases?kind=", "/leases?waiting=", "/waiting?sort=", "/nodes?state=", "/nodes?cert=", "/calls?state=",
+		"/audit?by=", "/audit?action=", "/trends?period=",
+	} {
+		t.Run(path, func(t *testing.T) {
+			require.Equal(t, http.StatusOK, v.open(path).Status)
+			require.Equal(t, http.StatusBadRequest, v.open(path+"bogus").Status)
+		})
+	}
+	afterChangeOfState := v.waitForText("/leases?state=ended&kind=device", "1 lease has ended")
+	require.Contains(t, v.click(afterChangeOfState, "All as CSV").HTML, prod)
+}
+
+// mustRunJob runs a job that succeeds at once.
+func (s *stack) mustRunJob(on *cluster.Sidecar, flags ...string) {
+	s.t.Helper()
+	code, out := s.RunAsJob(on, slices.Concat([]string{"run"}, flags, []string{"--", "true"})...)
+	require.Zero(s.t, code, out)
 }

@@ -36,7 +36,7 @@ func TestEndedLease_ShowsItsResultInPagesAndCSV(t *testing.T) {
 		require.Contains(t, v.waitForText(path, "failed (exit 3)").Text(), "0 sent", path)
 	}
 	exported := v.open("/leases?state=ended&as=csv").HTML
-	require.Regexp(t, `,released,failed,3,\d+\.\d{3},0,0,false,,\n`, exported) // a slow machine makes the job wait
+	require.Regexp(t, `,released,failed,3,\d+\.\d{3},0,0,false,,,epoch \d+\n`, exported) // a slow machine makes the job wait
 	require.Contains(t, exported, fmt.Sprintf(",node-a,%d,", h.GetEpoch()))
 }
 
@@ -54,14 +54,14 @@ func TestLease_ShowsOrdinalAndOperationInPagesAndCSV(t *testing.T) {
 	v := s.newVisitor()
 	v.press(v.open("/leases"), "Sign in", "token", s.adminToken())
 	require.Contains(t, v.waitForText("/leases", "rollback").Text(), "4141")
-	require.Contains(t, v.open("/leases?as=csv").HTML, ",false,4141,rollback\n")
+	require.Contains(t, v.open("/leases?as=csv").HTML, ",false,4141,rollback,epoch ")
 
 	_, err = h.Release(t.Context(), client.Succeeded())
 	require.NoError(t, err)
 	for _, path := range []string{"/leases?state=ended&since=2h+ago", "/scope?s=" + prod, "/lease?id=" + h.Lease()} {
 		require.Contains(t, v.waitForText(path, "rollback").Text(), "4141", path)
 	}
-	require.Contains(t, v.open("/leases?state=ended&since=2h+ago&as=csv").HTML, ",false,4141,rollback\n")
+	require.Contains(t, v.open("/leases?state=ended&since=2h+ago&as=csv").HTML, ",false,4141,rollback,epoch ")
 	require.NotContains(t, v.open("/leases?state=ended&until=2h+ago&as=csv").HTML, "rollback")
 	require.Regexp(t, `The last success with an ordinal or an operation was \S+ \(ordinal 4141, operation rollback\)`, s.mustRun("explain", prod))
 	require.Regexp(t, ` 4141 +rollback\n`, s.mustRun("leases", "--ended", "--since", "2h ago"))
