@@ -21,8 +21,8 @@ type Refusals interface {
 	PutRefusals(ctx context.Context, records []refusal.Record) error
 	// Refusal returns the record with an id, or nil.
 	Refusal(ctx context.Context, id string) (*refusal.Record, error)
-	// TurnedAway lists the records of a scope that were turned away at or after a time, newest first.
-	TurnedAway(ctx context.Context, s scope.Scope, since time.Time, limit int) ([]refusal.Record, error)
+	// LatestRefusals lists the records whose Scope is selected, newest first.
+	LatestRefusals(ctx context.Context, of Selection, limit int) ([]refusal.Record, error)
 	// CountTurnedAway counts for each scope the requests that were turned away at or after its time.
 	// Counts are kept for each minute and reason, and one that reaches past that time counts whole.
 	// The result has no entry for a count of 0.

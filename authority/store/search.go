@@ -95,14 +95,14 @@ func (s Search) MatchesText(texts ...string) bool {
 	return s.MatchesJob(lease.Holder{}, lease.Origin{}, false, texts...)
 }
 
-// MatchesLease reports whether s matches the job, the scope, the node or the id of l, or the job that has made a keep.
+// MatchesLease reports whether s matches the job, the scope, the node, the id or the operation of l, or the job that has made a keep.
 func (s Search) MatchesLease(l *lease.Lease) bool {
-	return len(s.Terms) == 0 || s.MatchesJob(l.Holder, l.Origin, l.IsShared(), l.Scope.String(), l.Node, l.ID, l.KeptBy().String())
+	return len(s.Terms) == 0 || s.MatchesJob(l.Holder, l.Origin, l.IsShared(), l.Scope.String(), l.Node, l.ID, l.KeptBy().String(), string(l.Operation()))
 }
 
-// MatchesWaiter reports whether s matches the job, the node or the id of w, or the given one of its scopes.
+// MatchesWaiter reports whether s matches the job, the node, the id or the operation of w, or the given one of its scopes.
 func (s Search) MatchesWaiter(w *waitqueue.Waiter, in scope.Scope) bool {
-	return len(s.Terms) == 0 || s.MatchesJob(w.Holder, w.Origin, w.Options.Shared, in.String(), w.Node, w.ID)
+	return len(s.Terms) == 0 || s.MatchesJob(w.Holder, w.Origin, w.Options.Shared, in.String(), w.Node, w.ID, string(w.Operation))
 }
 
 // MatchesJob reports whether s matches the holder or the origin of a job, or one of the further texts.

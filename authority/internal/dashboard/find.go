@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
@@ -33,6 +34,7 @@ type findData struct {
 	Waiters []*waitqueue.Waiter
 	Nodes   []*overview.Node
 	Ended   *endedMatches // nil: they were not searched
+	Refused refusedMatches
 	Similar *overview.Scope
 	// Labels has those of the devices among Scopes whose name or labels have the text.
 	Labels map[string]device.Labels
@@ -58,11 +60,34 @@ func (d *Dashboard) showFindPage(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	if exact := data.exactMatchURL(); exact != "" {
+	exact, isJob := data.exactMatchURL()
+	if exact != "" && !isJob {
 		return view{Redirect: exact}, nil
 	}
-	data.Ended, err = d.findEndedLeases(r, text)
+	if data.Ended, err = d.findEndedLeases(r, text); err != nil {
+		return view{}, err
+	}
+	refused, isPartial, err := d.Operator.FindRefusals(r.Context(), r.User, store.ParseSearch(text))
+	data.Refused = refusedMatches{Rows: firstN(refused, foundRows), Count: len(refused), IsPartial: isPartial}
+	if exact != "" && !data.mayNamePastJob() {
+		return view{Redirect: exact}, err
+	}
 	return view{Template: "find", Data: data}, err
+}
+
+// refusedMatches is the newest requests that match a search, and have ended without a grant.
+type refusedMatches struct {
+	Rows      []operator.Request
+	Count     int
+	IsPartial bool // older ones were not searched
+}
+
+// mayNamePastJob reports whether the text is also the name of a job that has ended, or may be beyond the rows.
+func (f *findData) mayNamePastJob() bool {
+	hasHeld := slices.ContainsFunc(f.Ended.Rows, func(l lease.Lease) bool { return f.namesHolder(l.Holder) })
+	wasRefused := slices.ContainsFunc(f.Refused.Rows, func(r operator.Request) bool { return f.namesHolder(r.Job.Holder) })
+	hasMore := f.Ended.HasMore || f.Refused.Count > foundRows
+	return hasHeld || wasRefused || hasMore
 }
 
 // endedMatches is the newest ended leases that match a search.
@@ -124,7 +149,7 @@ func (d *Dashboard) findMatches(r *request, text string) (*findData, error) {
 		Text:    q.text,
 		Scopes:  filterRows(slices.Collect(b.Scopes), func(s *overview.Scope) bool { return q.matchesAny(s.Name) }),
 		Holders: filterRows(b.Leases, func(h *overview.Held) bool { return q.matchesHolderOf(h.Lease) }),
-		Waiters: filterRows(b.Waiters, func(w *waitqueue.Waiter) bool { return q.MatchesJob(w.Holder, w.Origin, w.Options.Shared) }),
+		Waiters: filterRows(b.Waiters, q.matchesJobOf),
 		Nodes:   filterRows(b.Nodes, func(n *overview.Node) bool { return q.matchesAny(n.Name) }),
 	}
 	slices.SortFunc(data.Scopes, (*overview.Scope).Compare)
@@ -161,7 +186,11 @@ func (s search) matchesHolderOf(l *lease.Lease) bool {
 	if l.IsDelegation() { // it is named after its node
 		return s.MatchesJob(l.Holder, l.Origin, false, l.Node)
 	}
-	return s.MatchesJob(l.Holder, l.Origin, l.IsShared(), l.KeptBy().String())
+	return s.MatchesJob(l.Holder, l.Origin, l.IsShared(), l.KeptBy().String(), string(l.Operation()))
+}
+
+func (s search) matchesJobOf(w *waitqueue.Waiter) bool {
+	return s.MatchesJob(w.Holder, w.Origin, w.Options.Shared, string(w.Operation))
 }
 
 // addMatchingDevices adds the devices with the text in their name or labels. It returns how many match by a label only.
@@ -194,13 +223,18 @@ func withStoredState(s *overview.Scope, rec lease.Record) *overview.Scope {
 	return s
 }
 
+// isOneOf reports whether the text is one of the names.
+func (f *findData) isOneOf(names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, f.Text) })
+}
+
+func (f *findData) namesHolder(h lease.Holder) bool {
+	return f.isOneOf(h.ID, h.String(), formatHolder(h))
+}
+
 // exactMatchURL returns the page of the one match whose name is the text, or nothing.
-func (f *findData) exactMatchURL() template.URL {
+func (f *findData) exactMatchURL() (_ template.URL, isJob bool) {
 	var pages []template.URL
-	is := func(names ...string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, f.Text) })
-	}
-	isHolder := func(h lease.Holder) bool { return is(h.ID, h.String(), formatHolder(h)) }
 	isScope := func(s *overview.Scope) bool {
 		names := []string{s.Name, s.Scope.Name()}
 		for label, value := range f.Labels[s.Name].All() {
@@ -208,24 +242,26 @@ func (f *findData) exactMatchURL() template.URL {
 				names = append(names, value)
 			}
 		}
-		return is(names...)
+		return f.isOneOf(names...)
 	}
 	for _, s := range filterRows(f.Scopes, isScope) {
 		pages = append(pages, scopePageURL(s.Name))
 	}
-	for _, h := range filterRows(f.Holders, func(h *overview.Held) bool { return isHolder(h.Lease.Holder) }) {
+	for _, h := range filterRows(f.Holders, func(h *overview.Held) bool { return f.namesHolder(h.Lease.Holder) }) {
 		pages = append(pages, scopePageURL(h.Of.Name))
+		isJob = true
 	}
-	for _, w := range filterRows(f.Waiters, func(w *waitqueue.Waiter) bool { return isHolder(w.Holder) }) {
+	for _, w := range filterRows(f.Waiters, func(w *waitqueue.Waiter) bool { return f.namesHolder(w.Holder) }) {
 		pages = append(pages, pageURL("/job", "id", w.ID))
+		isJob = true
 	}
-	for _, n := range filterRows(f.Nodes, func(n *overview.Node) bool { return is(n.Name) }) {
+	for _, n := range filterRows(f.Nodes, func(n *overview.Node) bool { return f.isOneOf(n.Name) }) {
 		pages = append(pages, pageURL("/node", "n", n.Name, "t", n.Tenant()))
 	}
 	if len(pages) != 1 {
-		return ""
+		return "", false
 	}
-	return pages[0]
+	return pages[0], isJob
 }
 
 // Shown returns the first matches of each kind.

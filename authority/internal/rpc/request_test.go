@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
+	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -103,7 +104,8 @@ func TestARefusalShowsWhoWaitedForWhomAtThatMoment(t *testing.T) {
 		counts, err := b.forOperators.CountTurnedAway(t.Context(), p, map[scope.Scope]time.Time{s: b.clock.Now()})
 		require.NoError(t, err)
 		require.Equal(t, want, counts[s])
-		latest, _ := b.forOperators.TurnedAway(t.Context(), p, s, b.clock.Now(), 5)
+		latest, _, err := b.forOperators.FindRefusals(t.Context(), p, store.Search{})
+		require.NoError(t, err)
 		require.Len(t, latest, want)
 	}
 }

@@ -23,7 +23,6 @@ type refusalRow struct {
 	id, node, body string
 	scope          scope.Scope
 	at             time.Time
-	turnedAway     bool
 }
 
 type countKey struct {
@@ -56,7 +55,7 @@ func (l refusalLog) put(r refusal.Record) {
 	if _, known := l.records[r.ID()]; known {
 		return
 	}
-	l.records[r.ID()] = refusalRow{id: r.ID(), node: r.Job.Node, body: r.Encode(), scope: r.Scope, at: r.At, turnedAway: r.TurnedAway()}
+	l.records[r.ID()] = refusalRow{id: r.ID(), node: r.Job.Node, body: r.Encode(), scope: r.Scope, at: r.At}
 	if r.TurnedAway() {
 		key := countKey{r.Scope, r.At.Truncate(time.Minute).Unix(), r.Reason}
 		count := l.counts[key]
@@ -84,9 +83,9 @@ func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error)
 	return &r, err
 }
 
-func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time, limit int) ([]refusal.Record, error) {
-	rows, err := runRead(ctx, s, "TurnedAway", func(db *Database) []refusalRow {
-		return firstN(db.refusals.findNewestFirst(func(r refusalRow) bool { return r.scope == sc && r.turnedAway && !r.at.Before(since) }), limit)
+func (s *Store) LatestRefusals(ctx context.Context, of store.Selection, limit int) ([]refusal.Record, error) {
+	rows, err := runRead(ctx, s, "LatestRefusals", func(db *Database) []refusalRow {
+		return firstN(db.refusals.findNewestFirst(func(r refusalRow) bool { return of.Selects(r.scope.String()) }), limit)
 	})
 	out := make([]refusal.Record, len(rows))
 	for i := 0; i < len(rows) && err == nil; i++ {

@@ -42,9 +42,8 @@ func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error)
 	return sqlread.FirstOrNil(queryRows(ctx, s.views, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE id = $1`, id))
 }
 
-func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time, limit int) ([]refusal.Record, error) {
-	return queryRows(ctx, s.views, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE scope = $1 AND at >= $2 AND turned_away ORDER BY at DESC, id DESC LIMIT $3`,
-		sc.String(), since, limit)
+func (s *Store) LatestRefusals(ctx context.Context, of store.Selection, limit int) ([]refusal.Record, error) {
+	return readList(ctx, s, listDialect().Refusals(of, limit), sqlread.ScanRefusal)
 }
 
 func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {

@@ -15,13 +15,15 @@ type searchedJob struct {
 	holder   lease.Holder
 	origin   lease.Origin
 	isShared bool
+
+	operation lease.Operation
 }
 
 func listSearchedJobs() map[string]searchedJob {
 	return map[string]searchedJob{
 		"pay":    {holder: lease.HolderOf("deployment:pay-41"), origin: lease.Origin{By: "kim", Link: "https://ci.example.com/r?a=1&b=%20"}},
 		"shared": {holder: lease.HolderOf("run:test-3"), isShared: true},
-		"alone":  {holder: lease.HolderOf("run:test-30")},
+		"alone":  {holder: lease.HolderOf("run:test-30"), operation: lease.OpRollback},
 		"signs":  {holder: lease.HolderOf(`run:5%_x\y[z]`)},
 		"greek":  {holder: lease.HolderOf("run:ΟΔΟΣ"), origin: lease.Origin{By: "Jörg"}},
 		"hidden": {holder: lease.HolderOf("run:a\u200bb (shared)")},
@@ -39,6 +41,7 @@ func listSearches() map[string][]string {
 		"run test-3": {"shared", "alone"}, "run test-3 (shared)": {"shared"}, "run:test-3 (shared)": {"shared"},
 		"%": {"pay", "signs"}, "_": {"signs"}, `\`: {"signs"}, `%_x\y[z]`: {"signs"}, "test_3": nil, "test%3": nil, "test?3": nil,
 		"οδος": {"greek"}, "οδοσ": {"greek"}, "JÖRG": {"greek"}, "jorg": nil, `run a\u200bb (shared)`: {"hidden"},
+		"ROLLBACK": {"alone"}, "operation": nil,
 		"pipeline build-7": {"keep"}, "person": nil, "a delegation": {"node"}, "delegated to n1": {"node"},
 	}
 }
@@ -78,12 +81,14 @@ func (b *Bench) writeSearchedJobs(t *testing.T) map[string]string {
 		w.Holder = job.holder
 		w.Origin = job.origin
 		w.Options.Shared = job.isShared
+		w.Operation = job.operation
 
 		l := b.acquireAndClaim(t, sc, session)
 		l.ID = w.ScopeRequests[0].Lease
 		l.Epoch++
 		l.Holder = job.holder
 		l.Origin = job.origin
+		l = l.MarkOperation(job.operation)
 		if job.isShared {
 			l.Slots = []int{lease.FirstSharedSlot}
 			l.Exclusive = false

@@ -68,3 +68,27 @@ func TestSearch_FindsHeldAndEndedLeasesByWhatPagesPrint(t *testing.T) {
 	require.Contains(t, v.open("/leases?state=ended&q=nobody").Text(), "Nobody held anything like")
 	require.NotContains(t, s.mustRun("leases", "--ended", "--holder", "deployment:pay-4"), "node-a", "--holder is exact")
 }
+
+func TestSearch_ShowsPastJobsOfANameAndFindsOperations(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, cluster.Serving{})
+	node := s.startNode("node-a", "", steadySession())
+	s.mustRunJob(node, "--scope", "acme/custom:a", "--holder", "run:nightly", "--ordinal", "4141", "--operation", "rollback")
+	s.startJob(node, "run:nightly", prod)
+	s.startJob(node, "run:night", prod, "--operation", "rollback")
+	for holder, flags := range map[string][]string{"run:timed-out": {"--wait", "1s"}, "run:rejected": {"--mode", "reject-new"}} {
+		code, out := s.RunAsJob(node, slices.Concat([]string{"run", "--scope", prod, "--holder", holder}, flags, []string{"--", "true"})...)
+		require.NotZero(t, code, out)
+	}
+
+	v := s.signInAs("oncall-1")
+	v.waitForText("/find?q=nightly", "is in no scope, 1 job and no node. It is in 1 ended lease.")
+	v.waitForText("/find?q=night", "night waits") // a similar name does not prevent the jump
+	found := v.waitForText("/find?q=rollback", "operation rollback").Text()
+	require.Regexp(t, `(?s)run nightly.*succeeded.*4141.*rollback`, found)
+	for _, name := range []string{"timed-out", "rejected"} {
+		page := v.waitForText("/find?q="+name, "It is in 1 request without a grant.")
+		require.Contains(t, v.click(page, "run "+name).Text(), name+" did not get")
+		require.NotContains(t, s.signInAs("stranger").open("/find?q="+name).Text(), "without a grant")
+	}
+}

@@ -376,15 +376,21 @@ func (c *Coordinator) CountTurnedAway(ctx context.Context, p access.Operator, si
 	return c.cfg.Store.CountTurnedAway(ctx, since)
 }
 
-// TurnedAway lists the latest requests that a scope has turned away since a time, newest first.
-func (c *Coordinator) TurnedAway(ctx context.Context, p access.Operator, s scope.Scope, since time.Time, limit int) ([]Request, error) {
-	if err := checkRoleOrHide(p, access.Read, s.String(), scopeNotFoundError(p, s)); err != nil {
-		return nil, err
+// searchedRefusals bounds FindRefusals, which decodes each record.
+const searchedRefusals = 2000
+
+// FindRefusals searches the latest requests that have ended without a grant, and returns the matches, newest first.
+// isPartial says that there may be older ones.
+func (c *Coordinator) FindRefusals(ctx context.Context, p access.Operator, s store.Search) (found []Request, isPartial bool, _ error) {
+	if err := checkReadRole(p); err != nil {
+		return nil, false, err
 	}
-	records, err := c.cfg.Store.TurnedAway(ctx, s, since, min(max(limit, 1), store.RefusalsOfNode))
-	view, out := ViewOf(p), make([]Request, len(records))
-	for i, rec := range records {
-		out[i] = view.redactRequest(refusalToRequest(rec, true))
+	records, err := c.cfg.Store.LatestRefusals(ctx, Readable(p), searchedRefusals)
+	view := ViewOf(p)
+	for _, rec := range records {
+		if s.MatchesJob(rec.Job.Holder, rec.Job.Origin, rec.Job.Shared) {
+			found = append(found, view.redactRequest(refusalToRequest(rec, true)))
+		}
 	}
-	return out, err
+	return found, len(records) == searchedRefusals, err
 }

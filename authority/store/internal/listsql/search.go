@@ -34,8 +34,10 @@ func (d Dialect) matchesLease(text string) condition {
 	const isKeep = `l.holder_kind = 'person' AND l.purpose = 'work'`
 	const holder = `CASE WHEN ` + isKeep + ` THEN l.holder_id ELSE l.holder_kind || ':' || l.holder_id END`
 	keptBy := `CASE WHEN ` + isKeep + ` AND l.marks <> '' THEN ` + d.Member(`l.marks`, "kept-by") + ` END`
+	// Most leases have marks and no operation, and LIKE is faster than parsing them.
+	operation := `CASE WHEN l.marks LIKE '%"operation"%' THEN ` + d.Member(`l.marks`, "operation") + ` END`
 	return d.matchesSearch(text, searchedRow{
-		texts:        []string{`l.scope`, holder, `l.node`, `l.id`, `l.started_by`, `l.link`, keptBy},
+		texts:        []string{`l.scope`, holder, `l.node`, `l.id`, `l.started_by`, `l.link`, keptBy, operation},
 		isShared:     d.isSharedLease(),
 		isDelegation: equalIfSet(`l.holder_kind`, lease.HolderDelegation),
 	})
@@ -45,8 +47,10 @@ func (d Dialect) matchesLease(text string) condition {
 func (d Dialect) matchesWaiter(text string) condition {
 	kind := d.Member(`w.body`, "holder", "kind")
 	holder := kind + ` || ':' || ` + d.Member(`w.body`, "holder", "id")
+	by := d.Member(`w.body`, "origin", "by")
+	link := d.Member(`w.body`, "origin", "link")
 	return d.matchesSearch(text, searchedRow{
-		texts:        []string{`c.name`, `w.node`, `w.id`, holder, d.Member(`w.body`, "origin", "by"), d.Member(`w.body`, "origin", "link")},
+		texts:        []string{`c.name`, `w.node`, `w.id`, holder, by, link, d.Member(`w.body`, "operation")},
 		isShared:     sqlCondition(d.Member(`w.body`, "options", "shared") + ` IS NOT NULL`), // false is left out
 		isDelegation: equalIfSet(kind, lease.HolderDelegation),
 	})

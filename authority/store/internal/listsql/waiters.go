@@ -107,3 +107,9 @@ func (d Dialect) waiterConditions(f store.WaiterFilter) condition {
 		onlyIf(f.Parked, sqlCondition(`EXISTS (SELECT 1 FROM place a WHERE a.waiter = w.id AND a.standing IN ('parked', 'aside'))`)),
 		onlyIf(asked.text != "", sqlCondition(`EXISTS (SELECT 1 FROM place a JOIN scope c ON c.id = a.scope_id WHERE a.waiter = w.id AND `+asked.text+`)`, asked.args...)))
 }
+
+// Refusals returns the query for the bodies of the latest requests that have ended without a grant.
+func (d Dialect) Refusals(of store.Selection, limit int) List {
+	rows := d.buildQuery(`SELECT body FROM refusal`, d.matchesSelection(`scope`, of), ` ORDER BY at DESC, id DESC`)
+	return List{parts: []Query{rows}, limit: limit}
+}
