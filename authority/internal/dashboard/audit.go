@@ -64,7 +64,7 @@ func (d *Dashboard) showAuditPage(r *request) (view, error) {
 	if r.Value("as") == "text" {
 		return view{File: &file{Type: "text/plain; charset=utf-8", Write: func(w io.Writer) error { return writeAuditReport(w, data.Rows, lines) }}}, nil
 	}
-	data.Forced = len(filterRows(data.Rows, func(row auditRow) bool { return slices.Contains(actionsOfTopic(forceReleaseTopic), row.Action) }))
+	data.Forced = len(filterRows(data.Rows, auditRow.isForced))
 	data.Pager = newStorePager(r, lines)
 	data.Chain, err = d.Operator.AuditChain(r.Context(), r.User)
 	v := view{Template: "audit", Nav: "audit", Data: data}
@@ -252,6 +252,12 @@ func reasonWithoutActor(a lease.Audit) string {
 		a.Reason = strings.TrimPrefix(a.Reason, start+a.Actor+" ")
 	}
 	return a.Reason
+}
+
+// isForced is false for a request that needs a second operator, because that has changed nothing.
+func (row auditRow) isForced() bool {
+	isRequest := row.Action == auditaction.ForceRequested || row.Action == auditaction.ForceUnreconciledRequested
+	return !isRequest && slices.Contains(actionsOfTopic(forceReleaseTopic), row.Action)
 }
 
 // isReopeningOnNode reports whether a decision is a reopening that no operator has signed in for.

@@ -1,7 +1,6 @@
 package memory
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sort"
@@ -78,17 +77,11 @@ func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit,
 }
 
 func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, error) {
-	compare := func(a, b store.AuditKey) int {
-		if f.BySeq() {
-			return cmp.Compare(b.Seq, a.Seq)
-		}
-		return cmp.Or(b.At.Compare(a.At), cmp.Compare(b.Seq, a.Seq))
-	}
 	return runRead(ctx, s, "FindAudit", func(db *Database) []store.AuditLine {
 		out := db.audit.find(func(l store.AuditLine) bool {
-			return f.Matches(l.Audit) && (after == nil || compare(*after, l.Key()) < 0)
+			return f.Matches(l.Audit) && (after == nil || f.Compare(*after, l.Key()) < 0)
 		})
-		slices.SortFunc(out, func(a, b store.AuditLine) int { return compare(a.Key(), b.Key()) })
+		slices.SortFunc(out, func(a, b store.AuditLine) int { return f.Compare(a.Key(), b.Key()) })
 		return firstN(out, limit)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/rules/auditaction"
+	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -79,10 +82,43 @@ func (c *Coordinator) readAuditPage(ctx context.Context, q AuditQuery, f store.A
 	if err != nil {
 		return none, err
 	}
+	freezes, err := c.findCoveringFreezes(ctx, f)
+	if err != nil {
+		return none, err
+	}
+	for _, line := range freezes {
+		if after == nil || f.Compare(*after, line.Key()) < 0 {
+			lines = append(lines, line)
+		}
+	}
+	slices.SortFunc(lines, func(a, b store.AuditLine) int { return f.Compare(a.Key(), b.Key()) })
 	found := page.FromRows(list, lines, r.Limit, 0, store.AuditLine.Key)
 	return page.WithTotal(ctx, found, r, func(ctx context.Context, most int) (int, error) {
-		return c.core.AuditLog().Count(ctx, f, cmp.Or(most, MaxAuditTotal))
+		most = cmp.Or(most, MaxAuditTotal)
+		n, err := c.core.AuditLog().Count(ctx, f, most)
+		return min(n+len(freezes), most), err
 	})
+}
+
+// findCoveringFreezes returns the lines that a filter for one scope misses, because a pattern has frozen the scope.
+// The index of decisions finds them.
+func (c *Coordinator) findCoveringFreezes(ctx context.Context, f store.AuditFilter) ([]store.AuditLine, error) {
+	if f.On == nil || *f.On == "" {
+		return nil, nil
+	}
+	name := *f.On
+	if strings.Contains(name, " ") { // an idempotency key
+		return nil, nil
+	}
+	const freeze = reservation.Freeze
+	actions := []string{auditaction.ReservationMade(freeze), auditaction.ReservationProlonged(freeze), auditaction.ReservationReleased(freeze)}
+	ofFreezes := store.AuditFilter{By: store.Operators, Actions: actions, Since: f.Since, Until: f.Until}
+	lines, err := c.core.AuditLog().Search(ctx, ofFreezes, nil, coordinator.MaxRows)
+	f.On = nil
+	return slices.DeleteFunc(lines, func(line store.AuditLine) bool {
+		isCoveringPattern := line.Scope != name && scope.Match(line.Scope, name)
+		return !isCoveringPattern || !f.Matches(line.Audit)
+	}), err
 }
 
 func (q AuditQuery) hasFilters() bool {
