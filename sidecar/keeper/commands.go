@@ -39,18 +39,24 @@ func (k *Keeper) Resolve(ctx context.Context, key ownership.Key, f node.Finding)
 // the first result.
 func (k *Keeper) ResolveOnce(ctx context.Context, commandID string, key ownership.Key, f node.Finding) (lease.Answer, error) {
 	h, err := k.Held(ctx, key)
-	s := k.status.Load()
-	if err != nil || h.Term.State != ownership.Owned || s.Session == "" {
+	if err != nil || h.Term.State != ownership.Owned || k.status.Load().Session == "" {
 		return lease.Answer{}, cmp.Or(err, node.ErrNoHold)
 	}
+	return k.SendFinding(ctx, commandID, node.RefOf(h.Term), f)
+}
+
+// SendFinding is ResolveOnce for a lease. If ref names only a scope, the authority stores no outcome, but writes a
+// contradicting one to the audit log.
+func (k *Keeper) SendFinding(ctx context.Context, commandID string, ref node.LeaseRef, f node.Finding) (lease.Answer, error) {
+	s := k.status.Load()
 	a, err := k.link.Do(ctx, node.Command{
 		ID:      cmp.Or(commandID, clock.ULID(k.cfg.Clock)),
 		Session: s.Session,
 		Nonce:   s.Nonce,
-		Resolve: &node.ResolveCommand{LeaseRef: node.RefOf(h.Term), Finding: f},
+		Resolve: &node.ResolveCommand{LeaseRef: ref, Finding: f},
 	})
 	if err != nil {
-		return lease.Answer{}, fmt.Errorf("resolve %s: %w", h.Term.Scope, err)
+		return lease.Answer{}, fmt.Errorf("resolve %s: %w", ref.Scope, err)
 	}
 	return a, nil
 }

@@ -58,6 +58,11 @@ func (o *twoOperators) countContradictions(user string) int {
 	return len(slices.DeleteFunc(o.readDecisions(user), func(l decisionLine) bool { return !isContradiction(l) }))
 }
 
+// removeOperatorFileOfJobs makes the commands of a job ask its sidecar.
+func (o *twoOperators) removeOperatorFileOfJobs() {
+	o.Env = slices.DeleteFunc(o.Env, func(entry string) bool { return strings.HasPrefix(entry, "FORGEYARD_CONFIG=") })
+}
+
 func contradictAfterReopening(o *twoOperators) {
 	id := o.blockWithUnknownOrder()
 	form := o.alice.open(scopePage(prod))
@@ -78,9 +83,11 @@ func contradictAfterReopening(o *twoOperators) {
 	o.requireCommand(118, stored, reopen("--outcome", "succeeded", "--seen", "order 7, without its id")...)
 	require.Equal(o.t, 2, o.countContradictions("admin"))
 
+	o.removeOperatorFileOfJobs()
 	code, out := o.RunAsJob(o.node, reopen("--outcome", "succeeded", "--seen", "at the sidecar")...)
 	require.Equal(o.t, 118, code, out)
 	require.Contains(o.t, out, "contradicts")
+	require.Regexp(o.t, `node \S+ as user .*at the sidecar`, o.mustRun("audit", prod, "--action", "effect-contradicted"))
 
 	resolutions := `"resolutions": [{"effect": "` + id + `", "outcome": "succeeded", "seen": "order 7"}]`
 	got := o.postAsBob("/v1/concurrency/reopen", `{"seen": "x", "scopes": [{"scope": `+strconv.Quote(prod)+`, "epoch": 1, `+resolutions+`}]}`)
@@ -102,6 +109,7 @@ func giveOutcomeAfterLaterJob(o *twoOperators) {
 	require.Zero(o.t, code, out)
 	cleanup := []string{"reopen", prod, "--outcome", "failed", "--seen", "a cleanup"}
 	o.requireCommand(0, "--outcome is not recorded", cleanup...)
+	o.removeOperatorFileOfJobs()
 	code, out = o.RunAsJob(o.node, cleanup...)
 	require.Zero(o.t, code, out)
 	require.Equal(o.t, 1, o.countContradictions("admin"))

@@ -46,6 +46,10 @@ func (v *service) Evidence(ctx context.Context, r *pb.EvidenceRequest) (*pb.Evid
 // this node's journal too, where it has the effect: its idempotency key is
 // answered from there.
 func (v *service) Resolve(ctx context.Context, r *pb.LocalResolveRequest) (*pb.LocalResolveResponse, error) {
+	if r.GetHoldKey() == "" && r.GetScope() != "" {
+		refusal, err := v.reportContradiction(ctx, r)
+		return refusal, toStatus(err)
+	}
 	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return nil, toStatus(err)
@@ -67,6 +71,24 @@ func (v *service) Resolve(ctx context.Context, r *pb.LocalResolveRequest) (*pb.L
 	}
 	v.s.cfg.Effects.AppendOutcomes()
 	v.s.Wake() // what waits may have changed
+	return &pb.LocalResolveResponse{Code: string(a.Code), Detail: a.Detail}, nil
+}
+
+// reportContradiction returns the authority's refusal. It needs no hold, because an open scope grants none to reconcile.
+func (v *service) reportContradiction(ctx context.Context, r *pb.LocalResolveRequest) (*pb.LocalResolveResponse, error) {
+	peer, errPeer := peerFromContext(ctx)
+	s, errScope := scope.Parse(r.GetScope())
+	if err := cmp.Or(errPeer, errScope, checkFinding(r), checkCommandID(r.GetCommandId())); err != nil {
+		return nil, err
+	}
+	found := node.Finding{Resolutions: wire.FromResolutions(r.GetResolutions()), User: peer.formatUser()}
+	a, err := v.s.cfg.Keeper.SendFinding(ctx, r.GetCommandId(), node.LeaseRef{Scope: s}, found)
+	if err != nil {
+		return nil, err
+	}
+	if a.Reason != lease.OutcomeConflict {
+		return nil, &unresolvedError{scope: s, answer: a}
+	}
 	return &pb.LocalResolveResponse{Code: string(a.Code), Detail: a.Detail}, nil
 }
 

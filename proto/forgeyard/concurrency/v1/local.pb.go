@@ -3414,12 +3414,15 @@ func (x *EvidenceResponse) GetEvidence() *Evidence {
 }
 
 type LocalResolveRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
-	Resolutions   []*Resolution          `protobuf:"bytes,2,rep,name=resolutions,proto3" json:"resolutions,omitempty"`
-	Reopen        bool                   `protobuf:"varint,3,opt,name=reopen,proto3" json:"reopen,omitempty"`
-	Seen          string                 `protobuf:"bytes,4,opt,name=seen,proto3" json:"seen,omitempty"`                               // with reopen: what was seen of the whole
-	CommandId     string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // a fresh ULID; a retry with it gets the first result
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	HoldKey     string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
+	Resolutions []*Resolution          `protobuf:"bytes,2,rep,name=resolutions,proto3" json:"resolutions,omitempty"`
+	Reopen      bool                   `protobuf:"varint,3,opt,name=reopen,proto3" json:"reopen,omitempty"`
+	Seen        string                 `protobuf:"bytes,4,opt,name=seen,proto3" json:"seen,omitempty"`                               // with reopen: what was seen of the whole
+	CommandId   string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // a fresh ULID; a retry with it gets the first result
+	// Instead of hold_key, for outcomes that contradict the stored ones of this scope. They are refused, and the
+	// audit log gets them.
+	Scope         string `protobuf:"bytes,1001,opt,name=scope,proto3" json:"scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3489,9 +3492,16 @@ func (x *LocalResolveRequest) GetCommandId() string {
 	return ""
 }
 
+func (x *LocalResolveRequest) GetScope() string {
+	if x != nil {
+		return x.Scope
+	}
+	return ""
+}
+
 type LocalResolveResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"` // done, or already-ended when the scope was open already
+	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"` // done, or already-ended when the scope was open already; rejected for a contradiction without a hold
 	Detail        string                 `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3932,14 +3942,15 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x0fEvidenceRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\"R\n" +
 	"\x10EvidenceResponse\x12>\n" +
-	"\bevidence\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.EvidenceR\bevidence\"\xc4\x01\n" +
+	"\bevidence\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.EvidenceR\bevidence\"\xdb\x01\n" +
 	"\x13LocalResolveRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12F\n" +
 	"\vresolutions\x18\x02 \x03(\v2$.forgeyard.concurrency.v1.ResolutionR\vresolutions\x12\x16\n" +
 	"\x06reopen\x18\x03 \x01(\bR\x06reopen\x12\x12\n" +
 	"\x04seen\x18\x04 \x01(\tR\x04seen\x12\x1e\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"B\n" +
+	"command_id\x18\xe8\a \x01(\tR\tcommandId\x12\x15\n" +
+	"\x05scope\x18\xe9\a \x01(\tR\x05scope\"B\n" +
 	"\x14LocalResolveResponse\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\"+\n" +

@@ -14,10 +14,6 @@ import (
 // maxLeasesAfterBlock is how many of the newest leases of a scope are searched for a job that has followed a block.
 const maxLeasesAfterBlock = 100
 
-// notAuditedAtSidecar follows a contradiction that the command itself has refused. A sidecar gets no lease on an open
-// scope, so the audit log lacks it.
-const notAuditedAtSidecar = "to put yours into the audit log, repeat the command with an operator's file in --config"
-
 // nameResolvedEffect gives --outcome without --effect to the effect that it was meant for, if somebody has
 // reopened the scope first. The authority can then refuse a contradiction. It stores no outcome twice.
 // After another job, the outcome may be meant for that job, so no effect gets it.
@@ -87,21 +83,23 @@ func selectLastResolved(effects []*pb.ReportedEffect, seenEpoch uint64) (ids []s
 	return ids, last
 }
 
-// checkStoredOutcomes returns the result of a reopening that comes after another one, or nil.
-func checkStoredOutcomes(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
-	var late *pb.Answer
-	for _, said := range wire.FromResolutions(checked.GetResolutions()) {
+// hasContradiction reports whether an outcome of a reopening contradicts the stored one.
+func hasContradiction(e *pb.Evidence, checked *pb.CheckedScope) bool {
+	return slices.ContainsFunc(wire.FromResolutions(checked.GetResolutions()), func(said lease.Resolution) bool {
 		stored, isStored := findStoredOutcome(e, said.Effect)
-		switch {
-		case !isStored:
-		case stored.Contradicts(said):
-			return newRejection(lease.OutcomeConflict, lease.DescribeConflict(string(said.Outcome), stored.String(), notAuditedAtSidecar))
-		case late == nil && !isClosed(e):
-			detail := lease.AppendSentence(lease.OpenAlready+lease.TextNotRecorded, stored.String())
-			late = &pb.Answer{Code: string(lease.AlreadyEnded), Detail: detail}
+		return isStored && stored.Contradicts(said)
+	})
+}
+
+// describeLateReopening says that the scope is open already, with the first stored outcome that the reopening names.
+func describeLateReopening(e *pb.Evidence, checked *pb.CheckedScope) string {
+	const text = lease.OpenAlready + lease.TextNotRecorded
+	for _, said := range checked.GetResolutions() {
+		if stored, isStored := findStoredOutcome(e, said.GetEffect()); isStored {
+			return lease.AppendSentence(text, stored.String())
 		}
 	}
-	return late
+	return text
 }
 
 func findStoredOutcome(e *pb.Evidence, id string) (lease.StoredOutcome, bool) {

@@ -44,6 +44,10 @@ func (c sidecarClient) reopenScope(ctx context.Context, checked *pb.CheckedScope
 	if err != nil {
 		return nil, err
 	}
+	if hasContradiction(e, checked) {
+		refused, err := c.local.Resolve(ctx, &pb.LocalResolveRequest{Scope: checked.GetScope(), Resolutions: checked.GetResolutions()})
+		return newRejection(lease.OutcomeConflict, refused.GetDetail()), err
+	}
 	if answer := checkReopening(e, checked); answer != nil {
 		return answer, nil
 	}
@@ -79,15 +83,12 @@ func (c sidecarClient) reopenUnderHold(ctx context.Context, key string, checked 
 // checkReopening returns the result of a reopening that needs no lease, or nil. A lease raises the epoch, so a
 // mistake would otherwise outdate the command that the user was advised to run. The authority checks all of it again.
 func checkReopening(e *pb.Evidence, checked *pb.CheckedScope) *pb.Answer {
-	if answer := checkStoredOutcomes(e, checked); answer != nil {
-		return answer
-	}
 	s := e.GetScope()
 	switch {
 	case !isClosed(e) && s.GetEpoch() == 0:
 		return newRejection(lease.NotBlocked, "no job has used this scope; check its name")
 	case !isClosed(e):
-		return &pb.Answer{Code: string(lease.AlreadyEnded), Detail: lease.OpenAlready + lease.TextNotRecorded}
+		return &pb.Answer{Code: string(lease.AlreadyEnded), Detail: describeLateReopening(e, checked)}
 	case s.GetReopenDenied():
 		return newRejection(lease.NotAllowed, "only an operator may reopen it from here, as in a quarantine, after a data loss, or under the policy `reopen: operators`. Name an operator's file with --config")
 	case s.GetEpoch() != checked.GetEpoch():
