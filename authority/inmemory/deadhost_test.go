@@ -34,7 +34,7 @@ func startRemoteLab(t *testing.T, nodes ...string) *remoteLab {
 	return l
 }
 
-func (l *remoteLab) requireState(want operator.DeviceState) {
+func (l *remoteLab) requireState(want operator.ScopeStatus) {
 	l.t.Helper()
 	require.Equal(l.t, want, l.runner.readStates()["b1"])
 }
@@ -56,11 +56,12 @@ func TestDeadHost_ClosesAnIdleDeviceUntilItsReset(t *testing.T) {
 	t.Parallel()
 	l := startRemoteLab(t)
 	l.passSeconds(25, l.runner)
-	l.requireState(operator.DeviceFree)
+	l.requireState(operator.StatusFree)
 	l.passSeconds(10, l.runner)
 	require.Equal(t, lease.Queued, l.runner.acquireDevices("job", time.Hour, "b").Code)
-	faults, err := l.runner.at.Operators.ListDeviceFaults(t.Context())
+	set, _, err := l.runner.at.Operators.ReadLiveScopes(t.Context())
 	require.NoError(t, err)
+	faults := set.ListDeviceFaults()
 	require.Equal(t, []string{"host"}, faults[0].Nodes)
 
 	l.passSeconds(400, l.runner)
@@ -79,7 +80,7 @@ func TestDeadHost_CausesRetriesOnlyUntilAResetSucceeds(t *testing.T) {
 	l.passSeconds(35, l.runner)
 	l.requireLateUSBHeals()
 	l.host.reportReset(l.host.holdDevice("b1", toWork), "bricked")
-	l.requireState(operator.DeviceQuarantined)
+	l.requireState(operator.StatusQuarantined)
 }
 
 func TestDeadHost_QuarantinesNoDeviceThatWasInUse(t *testing.T) {
@@ -92,7 +93,7 @@ func TestDeadHost_QuarantinesNoDeviceThatWasInUse(t *testing.T) {
 		"a job outlasts the outage": func(l *remoteLab) {
 			held := l.runner.holdDevice("b1", toWork)
 			l.passSeconds(60, l.runner)
-			l.requireState(operator.DeviceHeld)
+			l.requireState(operator.StatusHeld)
 			l.runner.endLease(held, cleanEnd)
 		},
 		"a job dies with the host": func(l *remoteLab) {
@@ -117,16 +118,16 @@ func TestDeadHost_QuarantinesNoDeviceThatWasInUse(t *testing.T) {
 			l := startRemoteLab(t)
 			useDevice(l)
 			l.requireLateUSBHeals()
-			l.requireState(operator.DeviceFree)
+			l.requireState(operator.StatusFree)
 		})
 	}
 }
 
 func TestDeadHost_LeavesAReservedOrDrainedDeviceAlone(t *testing.T) {
 	t.Parallel()
-	for want, r := range map[operator.DeviceState]inmemory.ReservationRequest{
-		operator.DeviceReserved: {Kind: reservation.Units, Units: 1, For: time.Hour},
-		operator.DeviceDrained:  {Kind: reservation.Drain, Cause: reservation.Maintenance},
+	for want, r := range map[operator.ScopeStatus]inmemory.ReservationRequest{
+		operator.StatusReserved: {Kind: reservation.Units, Units: 1, For: time.Hour},
+		operator.StatusDrained:  {Kind: reservation.Drain, Cause: reservation.Maintenance},
 	} {
 		l := startRemoteLab(t)
 		r.CommandID = l.runner.at.NewID()
@@ -144,7 +145,7 @@ func TestDeadHost_LeavesADeviceOpenThatOnlyTheHostCanUse(t *testing.T) {
 	t.Parallel()
 	l := startRemoteLab(t, "host")
 	l.passSeconds(60, l.runner)
-	l.requireState(operator.DeviceUnreachable)
+	l.requireState(operator.StatusUnreachable)
 }
 
 func TestDeadHost_LeavesADeviceToASecondHost(t *testing.T) {
@@ -152,7 +153,7 @@ func TestDeadHost_LeavesADeviceToASecondHost(t *testing.T) {
 	l := startRemoteLab(t)
 	l.runner.declareHooks(anyDevices...)
 	l.passSeconds(60, l.runner)
-	l.requireState(operator.DeviceFree)
+	l.requireState(operator.StatusFree)
 }
 
 func TestDeadHost_IsNotInferredFromAnOutageOfTheAuthority(t *testing.T) {
@@ -161,9 +162,9 @@ func TestDeadHost_IsNotInferredFromAnOutageOfTheAuthority(t *testing.T) {
 	l.clock.Advance(time.Minute)
 	l.runner.renewSession() // it is back before the first sweep
 	l.passSeconds(25, l.runner)
-	l.requireState(operator.DeviceFree)
+	l.requireState(operator.StatusFree)
 	l.passSeconds(15, l.runner)
-	l.requireState(operator.DeviceResetting)
+	l.requireState(operator.StatusResetting)
 }
 
 func TestDeadHost_CausesNoTransactionWhileItStaysDead(t *testing.T) {
@@ -205,5 +206,5 @@ func TestDeadHost_IsNoticedBetweenTheJobsOfShortLivedRunners(t *testing.T) {
 		l.clock.Advance(time.Second)
 		l.host.at.Sweep(t.Context())
 	}
-	l.requireState(operator.DeviceResetting)
+	l.requireState(operator.StatusResetting)
 }

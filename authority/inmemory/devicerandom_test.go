@@ -201,10 +201,10 @@ func (l *randomLab) checkSetAside() {
 		if l.outages[name] == "" {
 			inService[group]++
 		}
-		if state == operator.DeviceKept {
+		if state == operator.StatusKept {
 			kept[group]++
 		}
-		if state == operator.DeviceKept || state == operator.DeviceFree {
+		if state == operator.StatusKept || state == operator.StatusFree {
 			idle[group]++
 		}
 	}

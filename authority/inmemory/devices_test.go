@@ -251,7 +251,7 @@ func TestOnlyItsNodesGetADevice(t *testing.T) {
 	listed, err := r.Operators.Devices(t.Context(), reader, operator.DeviceQuery{})
 	require.NoError(t, err)
 	require.Len(t, listed.Rows, 1)
-	require.Equal(t, operator.DeviceHeld, listed.Rows[0].State)
+	require.Equal(t, operator.StatusHeld, listed.Rows[0].State)
 }
 
 func TestEachDeviceCountsForAQuota(t *testing.T) {

@@ -22,7 +22,7 @@ func TestSetAside_KeepsOneBoardForTheQueueOfAnInstrument(t *testing.T) {
 		w.clock.Advance(time.Millisecond)
 		s.acquireDevices(job, time.Hour, "b", "o")
 	}
-	for name, want := range map[string]operator.DeviceState{"b1": operator.DeviceKept, "b2": operator.DeviceFree} {
+	for name, want := range map[string]operator.ScopeStatus{"b1": operator.StatusKept, "b2": operator.StatusFree} {
 		list, err := s.at.Operators.Devices(t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{Scope: "acme/device:" + name})
 		require.NoError(t, err)
 		require.Equal(t, want, list.Rows[0].State, name)
@@ -88,10 +88,10 @@ func startLabWithHook(w *world, hook store.ResetHook) (session, *lease.Lease) {
 	return s, held
 }
 
-func (s session) readStates() map[string]operator.DeviceState {
+func (s session) readStates() map[string]operator.ScopeStatus {
 	list, err := s.at.Operators.Devices(s.t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{})
 	require.NoError(s.t, err)
-	states := map[string]operator.DeviceState{}
+	states := map[string]operator.ScopeStatus{}
 	for _, d := range list.Rows {
 		states[d.Scope.Name()] = d.State
 	}
@@ -105,7 +105,7 @@ func TestSetAside_KeepsNothingWhileAResetFails(t *testing.T) {
 	s.reportReset(held, "no power")
 	w.passRecheck(s)
 	require.Equal(t, lease.ScopeCleaning, s.set().Waiters[0].ParkedFor)
-	require.Equal(t, operator.DeviceFree, s.readStates()["b1"])
+	require.Equal(t, operator.StatusFree, s.readStates()["b1"])
 	require.Equal(t, lease.Acquired, s.acquireDevices("late", 0, "b").Code)
 }
 
@@ -116,7 +116,7 @@ func TestSetAside_EndsWhenNoNodeBeginsTheReset(t *testing.T) {
 	s.endLease(held, vanish)
 	s.acquireDevices("late", time.Hour, "b")
 	w.passSeconds(20, s)
-	require.Equal(t, operator.DeviceKept, s.readStates()["b1"], "a routine reset is no outage")
+	require.Equal(t, operator.StatusKept, s.readStates()["b1"], "a routine reset is no outage")
 	w.passSeconds(15, s)
 	require.Equal(t, map[string]string{"b1": "late"}, s.holders())
 }
@@ -133,7 +133,7 @@ func TestSetAside_KeepsTheDeviceThatReturnsFromAnOutage(t *testing.T) {
 
 	s.reportReset(s.holdDevice("o1", toClean), "")
 	w.passRecheck(s)
-	require.Equal(t, operator.DeviceKept, s.readStates()["o1"])
+	require.Equal(t, operator.StatusKept, s.readStates()["o1"])
 }
 
 func TestSetAside_KeepsNothingWhileAnOperatorHasClosedTheInstrument(t *testing.T) {
@@ -164,7 +164,7 @@ func TestSetAside_KeepsNothingWhileTheInstrumentIsQuarantined(t *testing.T) {
 	s.acquireDevices("late", time.Hour, "b")
 	s.reportReset(held, "no power")
 	w.passRecheck(s)
-	require.Equal(t, map[string]operator.DeviceState{"b1": operator.DeviceHeld, "o1": operator.DeviceQuarantined}, s.readStates())
+	require.Equal(t, map[string]operator.ScopeStatus{"b1": operator.StatusHeld, "o1": operator.StatusQuarantined}, s.readStates())
 }
 
 // The second replica takes b1 for free, so it would keep that one.
@@ -228,7 +228,7 @@ func TestKeptDevice_GoesToAnotherProcessOnlyInACycle(t *testing.T) {
 	w, s := startLabWithKeptBoard(t)
 	s.acquireWhileHolding("other", []string{"p1"}, "b")
 	w.passRecheck(s)
-	require.Equal(t, operator.DeviceKept, s.readStates()["b1"])
+	require.Equal(t, operator.StatusKept, s.readStates()["b1"])
 
 	s.acquireWhileHolding("awaited", []string{"o1"}, "p")
 	w.passRecheck(s)

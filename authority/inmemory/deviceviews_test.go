@@ -25,12 +25,12 @@ func TestDevices_ShowTheRequestsThatTheyCouldServe(t *testing.T) {
 
 	list, err := r.Operators.Devices(t.Context(), inmemory.Admin("ada"), operator.DeviceQuery{})
 	require.NoError(t, err)
-	var states []operator.DeviceState
+	var states []operator.ScopeStatus
 	var waiting []int
 	for _, d := range list.Rows {
 		states, waiting = append(states, d.State), append(waiting, len(d.ByLabel.First))
 	}
-	require.Equal(t, []operator.DeviceState{operator.DeviceHeld, operator.DeviceKept, operator.DeviceUnreachable, operator.DeviceFree}, states)
+	require.Equal(t, []operator.ScopeStatus{operator.StatusHeld, operator.StatusKept, operator.StatusUnreachable, operator.StatusFree}, states)
 	require.Equal(t, []int{1, 1, 0, 0}, waiting)
 
 	reader := inmemory.Operator{Name: "dev", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: []string{"acme/device:a1"}}}}

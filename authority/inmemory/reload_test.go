@@ -228,7 +228,7 @@ func TestWhichDevicesWaitForAFormerUse(t *testing.T) {
 					continue
 				}
 				isGranted := l.askFor(d.Scope.Name(), toWork).Code == lease.Acquired
-				require.Equal(t, isGranted, d.State == operator.DeviceFree, "operators see it")
+				require.Equal(t, isGranted, d.State == operator.StatusFree, "operators see it")
 				if !isGranted {
 					withheld = append(withheld, d.Scope.Name())
 				}

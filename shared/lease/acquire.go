@@ -240,20 +240,22 @@ func (f Facts) busyAnswer(p Policy, c Case) Answer {
 // retryAfterHint returns the time after which l may expire. It only paces retries: a live session
 // is usually renewed before then.
 func (f Facts) retryAfterHint(p Policy, l Lease, s Session) time.Duration {
-	return f.timeUntilExpiry(l, s, f.scopeLockDelay(p))
-}
-
-// timeUntilEnd is retryAfterHint with the time for which a reset waits.
-func (f Facts) timeUntilEnd(p Policy, l Lease, s Session) time.Duration {
-	return f.timeUntilExpiry(l, s, f.scopeLockDelay(p)+p.heldConnectionTime(l, s))
-}
-
-func (f Facts) timeUntilExpiry(l Lease, s Session, wait time.Duration) time.Duration {
 	until := s.ExpiresAt
 	if l.State == Draining && !l.hasSurvivors() {
 		until = l.DrainUntil
 	}
-	left := until.Add(wait).Sub(f.Now)
+	delay := f.scopeLockDelay(p)
+	return f.timeUntil(until.Add(delay), s, delay)
+}
+
+// timeUntilEnd returns the time until ForecastEnd, for a lease that no grace outlasts.
+func (f Facts) timeUntilEnd(p Policy, l Lease, s Session) time.Duration {
+	return f.timeUntil(f.ForecastEnd(p, l, s), s, f.EndDelay(p, l, s))
+}
+
+// timeUntil returns the time until an end that follows a deadline of s after wait.
+func (f Facts) timeUntil(end time.Time, s Session, wait time.Duration) time.Duration {
+	left := end.Sub(f.Now)
 	left = min(left, f.maxDeadlineAhead(s)+wait) // The clock may have been set back.
 	pauseLeft := f.expiryPauseLeft(s.TTL, wait)
 	return max(left, pauseLeft, 0)

@@ -100,15 +100,14 @@ func (c *Core) EndSession(ctx context.Context, r lease.RevokeRequest) (Parting, 
 	}
 	c.SettleAll(context.WithoutCancel(ctx), scopes)
 	out := Parting{Leases: len(held), SilentIn: a.RetryAfter, scopes: names.String()}
-	now := c.cfg.Engine.StoreNow()
+	rules := c.Facts(c.cfg.Engine.StoreNow())
 	for _, l := range held {
-		if l.State == lease.Draining { // since an earlier decision
-			out.SilentIn = max(out.SilentIn, l.DrainUntil.Add(c.cfg.LockDelay).Sub(now))
+		s := lease.Session{ID: l.Session} // a lease that drains since an earlier decision has its own deadline
+		if a.Session != nil && a.Session.ID == l.Session {
+			s = *a.Session
 		}
-		if s := a.Session; s != nil && s.ID == l.Session { // a reset waits for its grace
-			end := c.Facts(now).ForecastEnd(c.cfg.Policies.Find(l.Scope).Policy, l, *s)
-			out.SilentIn = max(out.SilentIn, end.Sub(now))
-		}
+		end := rules.ForecastEnd(c.cfg.Policies.Find(l.Scope).Policy, l, s)
+		out.SilentIn = max(out.SilentIn, end.Sub(rules.Now))
 	}
 	return out, nil
 }

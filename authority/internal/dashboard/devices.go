@@ -29,7 +29,7 @@ func (d *Dashboard) showDevicesPage(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	data := devicesData{All: all.Total, Free: len(filterRows(all.Rows, func(d operator.Device) bool { return d.State == operator.DeviceFree }))}
+	data := devicesData{All: all.Total, Free: len(filterRows(all.Rows, func(d operator.Device) bool { return d.State == operator.StatusFree }))}
 	data.Rows, data.Pager = paginateRows(r, filterRows(all.Rows, func(d operator.Device) bool {
 		texts := slices.Concat(d.Nodes, []string{d.Scope.String(), string(d.Labels), string(d.State)})
 		for _, l := range d.Leases {
@@ -111,11 +111,4 @@ func (drainData) Causes() []reservation.Cause {
 }
 
 // Drain returns the drain that is in force on the scope, or nil.
-func (s *scopeData) Drain() *reservation.Reservation {
-	for i, p := range s.Reservations {
-		if p.Kind == reservation.Drain && p.State == reservation.Active {
-			return &s.Reservations[i]
-		}
-	}
-	return nil
-}
+func (s *scopeData) Drain() *reservation.Reservation { return s.InForce(reservation.Drain) }

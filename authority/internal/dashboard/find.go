@@ -154,14 +154,11 @@ func (d *Dashboard) findMatches(r *request, text string) (*findData, error) {
 	}
 	slices.SortFunc(data.Scopes, (*overview.Scope).Compare)
 	for _, rec := range stored.Records {
-		if s := b.Scope(rec.Scope); s.State == overview.Free {
-			data.Scopes = append(data.Scopes, withStoredState(s, rec))
+		if s := b.IdleScope(rec); s != nil {
+			data.Scopes = append(data.Scopes, s)
 		}
 	}
 	added := d.addMatchingDevices(r, q, data)
-	for i, s := range firstN(data.Scopes, foundRows) {
-		data.Scopes[i] = b.WithReservation(s)
-	}
 	data.ScopeCount = max(stored.Total+added, len(data.Scopes))
 	if stored.Total > page.MaxBriefTotal {
 		data.ScopeCount = page.MaxBriefTotal
@@ -179,7 +176,7 @@ func (d *Dashboard) findStoredScopes(r *request, text string) (operator.Found, e
 	if len(text) > 2*scope.MaxName { // a long link
 		return operator.Found{}, nil
 	}
-	return operator.FindScopesBriefly(r.Context(), d.Operator, r.User, operator.ScopeQuery{Text: text, Limit: foundRows})
+	return d.Operator.FindScopesBriefly(r.Context(), r.User, operator.ScopeQuery{Text: text, Limit: foundRows})
 }
 
 func (s search) matchesHolderOf(l *lease.Lease) bool {
@@ -214,14 +211,6 @@ func (d *Dashboard) addMatchingDevices(r *request, q search, data *findData) (by
 }
 
 func (f *findData) isEmpty() bool { return f.ScopeCount+f.JobCount+f.NodeCount == 0 }
-
-// withStoredState gives its state to a scope that the Board does not have.
-func withStoredState(s *overview.Scope, rec lease.Record) *overview.Scope {
-	if rec.State != lease.Open {
-		s.State = overview.ClosedState(operator.Closure{Record: rec})
-	}
-	return s
-}
 
 // isOneOf reports whether the text is one of the names.
 func (f *findData) isOneOf(names ...string) bool {

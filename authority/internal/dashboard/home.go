@@ -42,8 +42,8 @@ type busyRow struct {
 	Forecast  forecast.Scope
 }
 
-func newBusyRow(b *overview.Board, s overview.BusyScope) busyRow {
-	row := busyRow{BusyScope: s, Forecast: b.Forecast(s.Scope)}
+func newBusyRow(s overview.BusyScope) busyRow {
+	row := busyRow{BusyScope: s, Forecast: s.Forecast()}
 	row.FirstHeld = firstN(slices.SortedFunc(slices.Values(s.Held), (*overview.Held).Compare), maxHoldersInRow)
 	for _, w := range firstN(s.Jobs, maxJobsInRow) {
 		row.FirstJobs = append(row.FirstJobs, row.Forecast.Job(*w))
@@ -70,7 +70,7 @@ func buildHomeData(b *overview.Board) homeData {
 	}
 	data.Waiting = overview.WaitingFor(waitedFor)
 	for _, s := range b.Activity.Busy {
-		data.Busy = append(data.Busy, newBusyRow(b, s))
+		data.Busy = append(data.Busy, newBusyRow(s))
 	}
 	return data
 }

@@ -80,7 +80,7 @@ func (j jobData) Shut() *reservation.Reservation {
 	if j.Reason == "" {
 		return nil
 	}
-	return j.Of.Shut
+	return j.Of.Shut()
 }
 
 // Ahead returns the first of those who are served before the job.

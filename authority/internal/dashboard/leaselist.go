@@ -66,7 +66,7 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 	if len(rows) == 0 {
 		data.Similar = findSimilarScope(r.Board, q)
 	}
-	data.Usual, err = d.Overview.Usual(r.Context(), data.Rows)
+	data.Usual, err = d.Overview.Usual(r.Context(), r.Board, data.Rows)
 	return v, err
 }
 

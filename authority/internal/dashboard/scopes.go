@@ -65,11 +65,11 @@ func (r *request) LeaseOfListed(s operator.ListedScope) *lease.Lease {
 
 // exportScopes returns the rows of all pages.
 func (d *Dashboard) exportScopes(r *request) (view, error) {
-	all, err := operator.NewScopeExport(r.Context(), d.Operator, r.User, r.readScopePattern())
+	all, err := d.Operator.NewScopeExport(r.Context(), r.User, r.readScopePattern())
 	if err != nil {
 		return view{}, err
 	}
-	e := export{Name: "scopes", Columns: []string{"scope", "state", "holders", "waiting", "last_granted_at", "shared", "other_states"}}
+	e := export{Name: "scopes", Columns: []string{"scope", "state", "holders", "waiting", "last_granted_at", "shared", "other_states", "status"}}
 	return r.streamExport(e, func(ctx context.Context) (rows [][]any, _ error) {
 		scopes, err := all.Next(ctx)
 		for _, s := range scopes {
@@ -92,7 +92,7 @@ func toScopeExportRow(s operator.ListedScope) []any {
 	for _, state := range s.OtherStates {
 		otherStates = append(otherStates, string(state))
 	}
-	return []any{s.Scope.String(), string(s.State), holders, s.Waiting, lastGranted, s.IsShared, otherStates}
+	return []any{s.Scope.String(), string(s.State), holders, s.Waiting, lastGranted, s.IsShared, otherStates, string(s.State)}
 }
 
 // How many rows of each kind the page of a scope shows.
@@ -108,12 +108,9 @@ const (
 // it share it.
 type scopeData struct {
 	operator.Situation
-	Scope   scope.Scope
 	Holders []liveLease
-	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
-	Calls   operator.Calls           // of the only holder, or of the last one if its command was killed
+	Calls   operator.Calls // of the only holder, or of the last one if its command was killed
 	Window  picture.Window
-	Device  *operator.Device // on the page of a scope that is in the inventory
 
 	Reopening operator.Preview // of a closed scope that the user may reopen
 
@@ -135,14 +132,11 @@ func (d *Dashboard) loadScopeData(r *request, text string) (*scopeData, error) {
 		return nil, err
 	}
 	now := d.Operator.StoreNow()
-	data := &scopeData{Situation: s, Scope: s.Record.Scope, r: r}
+	data := &scopeData{Situation: s, r: r}
 	for _, l := range s.Held {
-		h := liveLease{Lease: l, Host: r.Board.NodeOf(l.Session), EndsBy: d.Operator.ForecastEnd(s.Policy, l, s.Sessions[l.Session])}
+		h := liveLease{Lease: l, Host: r.Board.NodeOf(l.Session), EndsBy: s.Rules.ForecastEnd(s.Policy, l, s.Sessions[l.Session])}
 		h.Word = overview.StateOf(l, h.Host, s.Usual, now)
 		data.Holders = append(data.Holders, h)
-	}
-	if at := slices.IndexFunc(s.Reservations, func(p reservation.Reservation) bool { return p.State == reservation.Active }); at >= 0 {
-		data.Shut = &s.Reservations[at]
 	}
 	data.Window = picture.Before(now, data.timelineStart(now))
 	return data, nil
@@ -184,9 +178,6 @@ func (d *Dashboard) showPresentScope(r *request) (view, error) {
 		return view{Template: "find", Status: http.StatusNotFound, Data: similar}, err
 	}
 	if err != nil {
-		return view{}, err
-	}
-	if s.Device, err = d.Operator.Device(r.Context(), r.User, s.Scope); err != nil {
 		return view{}, err
 	}
 	if s.Closure != nil {
@@ -267,9 +258,6 @@ func (s *scopeData) Keep() *liveLease {
 	return &s.Holders[at]
 }
 
-// IsShared reports whether the scope is held in shared mode.
-func (s *scopeData) IsShared() bool { return slices.ContainsFunc(s.Held, lease.Lease.IsShared) }
-
 // NeedsSecondOperator reports whether a force release needs a second operator.
 func (s *scopeData) NeedsSecondOperator() bool { return s.Policy.ForceReleasePeople > 1 }
 
@@ -281,15 +269,12 @@ func (s *scopeData) Role() access.Role {
 	return access.ForceRelease
 }
 
-// ClosedState returns the word for a scope that is not open.
-func (s *scopeData) ClosedState() overview.State { return overview.ClosedState(*s.Closure) }
-
 // Shown returns the holders that get a line.
 func (s *scopeData) Shown() []liveLease { return firstN(s.Holders, shownHolders) }
 
 // Notes returns the reservations that are in force, or begin first.
 func (s *scopeData) Notes() []reservation.Reservation {
-	return firstN(slices.SortedFunc(slices.Values(s.Reservations), func(a, b reservation.Reservation) int { return a.StartsAt.Compare(b.StartsAt) }), shownReservations)
+	return firstN(s.Reservations, shownReservations)
 }
 
 // Former returns the former holders that get a line.

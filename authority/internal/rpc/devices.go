@@ -34,6 +34,7 @@ func toDevice(d operator.Device, now time.Time) *pb.Device {
 		Labels:           maps.Collect(d.Labels.All()),
 		Nodes:            d.Nodes,
 		State:            string(d.State),
+		Status:           string(d.State),
 		Reason:           d.Reason,
 		Waiting:          int32(d.ByLabel.Count),
 		Waiters:          toDeviceWaiters(d.ByLabel),

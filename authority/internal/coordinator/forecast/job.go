@@ -132,7 +132,7 @@ func (s Scope) forecastQueue() []Job {
 
 // newJob returns a Job whose outcome is not decided yet.
 func (s Scope) newJob(w waitqueue.Waiter, earlier earlierJobs) Job {
-	j := Job{Waiter: w, Ahead: earlier.count, Outcome: Unknown, isUsualKnown: s.in.Usual > 0}
+	j := Job{Waiter: w, Ahead: earlier.count, Outcome: Unknown, isUsualKnown: s.in.Usual.Median > 0}
 	hasShared := earlier.hasSharedBeforeTail
 	if w.Options.Shared {
 		j.Ahead -= earlier.sharedTail
@@ -144,7 +144,7 @@ func (s Scope) newJob(w waitqueue.Waiter, earlier earlierJobs) Job {
 	if s.hasSharedHolder() {
 		j.hasBothModesAhead = earlier.hasOrdinary
 	} else {
-		j.hasBothModesAhead = hasShared && len(s.in.Leases) > 0
+		j.hasBothModesAhead = hasShared && len(s.in.Held) > 0
 	}
 	return j
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
@@ -23,9 +24,9 @@ func forecastLast(held []lease.Lease, queue ...waitqueue.Waiter) forecast.Job {
 	return forecast.Of(forecast.Input{
 		Rules:  lease.Facts{Now: began.Add(2 * time.Minute)},
 		Policy: lease.Policy{Requirement: lease.Exclusive},
-		Leases: held,
+		Held:   held,
 		Queue:  queue,
-		Usual:  10 * time.Minute,
+		Usual:  coordinator.Usual{Median: 10 * time.Minute, Of: 3},
 	}).Jobs[len(queue)-1]
 }
 

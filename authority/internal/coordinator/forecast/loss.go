@@ -87,9 +87,9 @@ func findLossCause(l lease.Lease, session lease.Session) LossCause {
 	return CauseSilence
 }
 
-// IsDraining reports whether a lease of a node was ended early, and waits for its holder to stop. Its Loss then
+// isDraining reports whether a lease of a node was ended early, and waits for its holder to stop. Its Loss then
 // depends on Input.Effects.
-func IsDraining(l lease.Lease, sessions map[string]lease.Session) bool {
+func isDraining(l lease.Lease, sessions map[string]lease.Session) bool {
 	session, hasSession := sessions[l.Session]
 	isEnding := l.State == lease.Draining || session.End == lease.SessionRevoked
 	return hasSession && l.Session != "" && isEnding

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
@@ -20,7 +21,7 @@ type Input struct {
 	// Block is the obstacle of a scope that is blocked or quarantined. It is nil for an open one.
 	Block *Obstacle
 
-	Leases   []lease.Lease // that have not ended
+	Held     []lease.Lease // the leases that have not ended, the oldest first
 	Sessions map[string]lease.Session
 	// Effects has at least the unresolved effects of the silent holders.
 	Effects []lease.Evidence
@@ -28,8 +29,16 @@ type Input struct {
 	Reservations []reservation.Reservation
 	// Queue has the first waiting requests, in their order.
 	Queue []waitqueue.Waiter
-	// Usual is how long a holder usually keeps the scope. It is zero if that is not known.
-	Usual time.Duration
+	// Usual is how long a holder usually keeps the scope.
+	Usual coordinator.Usual
+}
+
+// NeedsEffects reports whether a holder may be lost whose effects can prevent a timed block.
+func (in Input) NeedsEffects() bool {
+	return in.Policy.AllowsTimedBlocks() && slices.ContainsFunc(in.Held, func(l lease.Lease) bool {
+		mayBeLost := IsSilent(in.Rules, l, in.Sessions) || isDraining(l, in.Sessions)
+		return mayBeLost && !l.IsShared()
+	})
 }
 
 // Kind says what an Obstacle is.
@@ -107,15 +116,15 @@ type Scope struct {
 // Of returns the forecast of a scope, of its holders and of its waiting jobs.
 func Of(in Input) Scope {
 	s := Scope{in: in}
-	s.Obstacles = slices.Concat(ListClosures(in), listHolders(in))
+	s.Obstacles = slices.Concat(listClosures(in), listHolders(in))
 	s.markClaimed()
 	s.Jobs = s.forecastQueue()
 	s.cutGrace()
 	return s
 }
 
-// ListClosures returns the obstacles of Of that are no holders. It reads only Rules, Record, Block and Reservations.
-func ListClosures(in Input) []Obstacle {
+// listClosures returns the obstacles of Of that are no holders.
+func listClosures(in Input) []Obstacle {
 	var out []Obstacle
 	for _, stored := range in.Reservations {
 		r := in.Rules.InEffect(stored)
@@ -150,15 +159,15 @@ func toObstacle(r reservation.Reservation) Obstacle {
 }
 
 func listHolders(in Input) []Obstacle {
-	out := make([]Obstacle, len(in.Leases))
-	for i := range in.Leases {
-		l := &in.Leases[i]
+	out := make([]Obstacle, len(in.Held))
+	for i := range in.Held {
+		l := &in.Held[i]
 		o := Obstacle{Kind: Held, Lease: l}
 		switch {
 		case l.IsKeep():
 			o.Kind = Kept
 			o.Until = l.MaxUntil
-		case IsDraining(*l, in.Sessions):
+		case isDraining(*l, in.Sessions):
 			o = newDrainingObstacle(in, l)
 		case IsSilent(in.Rules, *l, in.Sessions):
 			o.Kind = Silent
@@ -178,8 +187,8 @@ func listHolders(in Input) []Obstacle {
 
 // estimateEnd returns the zero time if the holder takes longer than usual, or nothing is usual.
 func estimateEnd(in Input, l lease.Lease) time.Time {
-	end := l.AcquiredAt.Add(in.Usual)
-	if in.Usual == 0 || end.Before(in.Rules.Now) {
+	end := l.AcquiredAt.Add(in.Usual.Median)
+	if in.Usual.Median == 0 || end.Before(in.Rules.Now) {
 		return time.Time{}
 	}
 	return end

@@ -59,7 +59,7 @@ type simulation struct {
 }
 
 func newSimulation(in Input, obstacles []Obstacle) *simulation {
-	s := &simulation{now: in.Rules.Now, slots: in.Policy.Slots(), usual: in.Usual}
+	s := &simulation{now: in.Rules.Now, slots: in.Policy.Slots(), usual: in.Usual.Median}
 	for _, o := range obstacles {
 		s.addObstacle(o)
 	}

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,10 +8,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/text/timetext"
 )
@@ -36,17 +33,17 @@ func buildAdvice(x Explanation) advice {
 
 // adviseOrdinal names the ordinal below which runs are refused (FC-38).
 func adviseOrdinal(x Explanation) []string {
-	highest := max(x.Ordinal, x.StartedOrdinal)
+	highest := max(x.Record.Ordinal, x.Record.Started.Ordinal)
 	if highest == 0 {
 		return nil
 	}
-	rule := fmt.Sprintf("The highest successful ordinal is %d. Runs with a lower ordinal are refused.", x.Ordinal)
-	if highest > x.Ordinal {
+	rule := fmt.Sprintf("The highest successful ordinal is %d. Runs with a lower ordinal are refused.", x.Record.Ordinal)
+	if highest > x.Record.Ordinal {
 		rule = fmt.Sprintf("Ordinal %d has started and has not succeeded, so it may be partly deployed. Runs with a lower ordinal are refused.", highest)
 	}
 	rule += " A run with --operation rollback is not."
-	if highest > x.Ordinal && x.Ordinal != 0 {
-		rule += fmt.Sprintf(" Nor is a run with the highest successful ordinal, %d.", x.Ordinal)
+	if highest > x.Record.Ordinal && x.Record.Ordinal != 0 {
+		rule += fmt.Sprintf(" Nor is a run with the highest successful ordinal, %d.", x.Record.Ordinal)
 	}
 	return []string{
 		rule,
@@ -56,12 +53,12 @@ func adviseOrdinal(x Explanation) []string {
 
 // adviseQueue names the request that is served next.
 func adviseQueue(x Explanation) []string {
-	if len(x.Queue) == 0 {
+	if len(x.Waiters) == 0 {
 		return nil
 	}
-	next := x.Queue[0].Waiter
+	next := x.Waiters[0].Waiter
 	out := []string{fmt.Sprintf("Waiting requests: %d. The next one is %s on node %s, since %s. List them: forgeyard waiters --scope %s",
-		x.Queued, next.Holder, next.Node, formatTime(next.FirstAskedAt()), x.Scope)}
+		x.Record.Queued, next.Holder, next.Node, formatTime(next.FirstAskedAt()), x.Scope)}
 	if next.Parked != "" {
 		out = append(out, "That request cannot be granted yet, and lets others pass: "+next.Parked+".")
 	}
@@ -70,7 +67,7 @@ func adviseQueue(x Explanation) []string {
 
 func adviseHolder(x Explanation) advice {
 	switch {
-	case x.Drain != nil:
+	case x.Draining != nil:
 		return plainAdvice(adviseDraining(x)...)
 	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPerson:
 		return adviseManualReconcile(x)
@@ -84,7 +81,7 @@ func adviseHolder(x Explanation) advice {
 		return adviseOwned(x)
 	case x.Holder != nil:
 		return plainAdvice(adviseExpired(x)...)
-	case x.closure != nil:
+	case x.Closure != nil:
 		return nil
 	}
 	return adviseFree(x)
@@ -106,12 +103,12 @@ func adviseManualReconcile(x Explanation) advice {
 func adviseOwned(x Explanation) advice {
 	h := x.Holder
 	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d. %s", h.Holder, h.Node, formatTime(h.Since), h.Epoch, describeRenewal(x))}
-	if !x.PlannedEnd.Equal(x.HeldUntil) {
+	if !x.mainLease().PlannedEnd().Equal(x.mainLease().MaxUntil) {
 		out = append(out, describePlannedEnd(x))
 	}
 	out = append(out, describeUsualDuration(x.Usual)...)
-	if !x.HeldUntil.IsZero() {
-		out = append(out, "The lease has a limit, and ends at "+formatTime(x.HeldUntil)+" at the latest.")
+	if !x.mainLease().MaxUntil.IsZero() {
+		out = append(out, "The lease has a limit, and ends at "+formatTime(x.mainLease().MaxUntil)+" at the latest.")
 	}
 	if h.State == lease.Granted {
 		out = append(out, "The holder has not claimed the grant yet, so nothing runs under it. An unclaimed grant ends after "+x.Policy.ClaimTimeout.String()+".")
@@ -121,7 +118,7 @@ func adviseOwned(x Explanation) advice {
 	const ifStuck = "If the holder is stuck, a force-release ends its lease. " +
 		"The scope is then granted again when the holder's sidecar has stopped its requests, or when its session has expired."
 	toEnd := " To end the lease:"
-	if x.HolderCount > 1 {
+	if len(x.Held) > 1 {
 		toEnd = fmt.Sprintf(" To end the lease of %s:", h.Holder)
 	}
 	return append(plainAdvice(out...), sentence{
@@ -143,7 +140,7 @@ func describeRenewal(x Explanation) string {
 	case x.NotRenewedFor > 0:
 		return fmt.Sprintf("Its node has not renewed the lease for %s. Unless it renews, the lease ends in %s.",
 			coordinator.RoundForDisplay(x.NotRenewedFor), coordinator.RoundForDisplay(x.EndsIn))
-	case x.PlannedEnd.IsZero():
+	case x.mainLease().PlannedEnd().IsZero():
 		return "Its node is alive and keeps renewing the lease, which expires only if the node goes silent."
 	}
 	return "Its node is alive and keeps renewing the lease."
@@ -151,11 +148,11 @@ func describeRenewal(x Explanation) string {
 
 // describePlannedEnd is for a lease that was acquired for a time, such as the loan of a device.
 func describePlannedEnd(x Explanation) string {
-	left := x.PlannedEnd.Sub(x.Now)
+	left := x.mainLease().PlannedEnd().Sub(x.Rules.Now)
 	if left <= 0 {
-		return "The time of the lease was over at " + formatTime(x.PlannedEnd) + ". Its node releases it when the last step and the reset have ended."
+		return "The time of the lease was over at " + formatTime(x.mainLease().PlannedEnd()) + ". Its node releases it when the last step and the reset have ended."
 	}
-	return fmt.Sprintf("The lease ends at %s, in %s, unless its holder extends it or releases it before.", formatTime(x.PlannedEnd), coordinator.RoundForDisplay(left))
+	return fmt.Sprintf("The lease ends at %s, in %s, unless its holder extends it or releases it before.", formatTime(x.mainLease().PlannedEnd()), coordinator.RoundForDisplay(left))
 }
 
 func describeSidecarReport(x Explanation) []string {
@@ -176,8 +173,8 @@ func adviseExpired(x Explanation) []string {
 	h := x.Holder
 	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d, but its session has expired.",
 		h.Holder, h.Node, formatTime(h.Since), h.Epoch)}
-	if x.TimePause > 0 {
-		out = append(out, fmt.Sprintf("The authority is in an expiry pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.RoundForDisplay(x.TimePause)))
+	if x.Pause > 0 {
+		out = append(out, fmt.Sprintf("The authority is in an expiry pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.RoundForDisplay(x.Pause)))
 	}
 	if x.GraceLeft > 0 {
 		return append(out, adviseGrace(x)...)
@@ -206,13 +203,13 @@ func adviseGrace(x Explanation) []string {
 func adviseDraining(x Explanation) []string {
 	h := x.Holder
 	next := "The scope is granted again when the holder's sidecar has stopped its requests, or in %s at the latest."
-	if x.Policy.OnUncleanEnd == lease.CleanAfter && x.Drain.Reason != lease.ForcedUnreconciled {
+	if x.Policy.OnUncleanEnd == lease.CleanAfter && x.Draining.EndReason != lease.ForcedUnreconciled {
 		next = "The reset begins when the holder's sidecar has closed its connections, or after the grace of its session: in %s at the latest."
 	}
 	return []string{
 		fmt.Sprintf("%s on node %s holds the scope with epoch %d, and its lease is ending (%s by %s: %s).",
-			h.Holder, h.Node, h.Epoch, x.Drain.Reason, x.Drain.By, x.Drain.Detail),
-		fmt.Sprintf(next, coordinator.RoundForDisplay(x.Drain.In)) + mayBlockWarning(x),
+			h.Holder, h.Node, h.Epoch, x.Draining.EndReason, x.Draining.EndedBy, x.Draining.EndDetail),
+		fmt.Sprintf(next, coordinator.RoundForDisplay(x.EndsIn)) + mayBlockWarning(x),
 		"To get the scope then, use a request with --wait.",
 	}
 }
@@ -220,7 +217,7 @@ func adviseDraining(x Explanation) []string {
 // mayBlockWarning is the sentence that warns that the early end of a lease may close the
 // scope. It is empty if the policy or an operator has ruled that out.
 func mayBlockWarning(x Explanation) string {
-	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Drain != nil && x.Drain.Reason == lease.ForcedUnreconciled {
+	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Draining != nil && x.Draining.EndReason == lease.ForcedUnreconciled {
 		return ""
 	}
 	if x.Policy.TimesInterruptions() {
@@ -250,11 +247,10 @@ func adviseFree(x Explanation) advice {
 	if device.IsQueue(x.Scope) {
 		return plainAdvice("Requests for any device wait in the queue of this scope, and never hold it. List the devices: forgeyard devices")
 	}
-	out := []string{fmt.Sprintf("Nobody holds it; its last epoch is %d.", x.Epoch)}
-	isReserved := slices.ContainsFunc(x.Reservations, func(r reservation.Reservation) bool { return r.State == reservation.Active })
+	out := []string{fmt.Sprintf("Nobody holds it; its last epoch is %d.", x.Record.Epoch)}
 	if x.First != nil {
 		out = append(out, adviseFirstWaiter(x, *x.First))
-	} else if !x.Site.isWorthReporting() && !isReserved && !x.isDeviceWithheld() {
+	} else if x.Status == StatusFree && !x.Site.isWorthReporting() {
 		out[0] += " Acquire it with: " + formatFencedRun(x)
 	}
 	return slices.Concat(plainAdvice(out...), repeatedAdvice(describeLastHolder(x)...))
@@ -285,10 +281,10 @@ func adviseFirstWaiter(x Explanation, place coordinator.QueuedRequest) string {
 		text += " when these are free too: " + strings.Join(others, ", ")
 	}
 	run := fmt.Sprintf("forgeyard run --wait 10m --scope %s -- <command>", x.Scope)
-	if first.LetsPass(x.Scope, x.Now) {
+	if first.LetsPass(x.Scope, x.Rules.Now) {
 		return text + fmt.Sprintf(". Until %s, a job that needs only this scope can pass it (pass_for): %s", formatTime(first.PassUntil(x.Scope)), run)
 	}
-	if why := first.WhyKept(x.Scope, x.Now); why != "" {
+	if why := first.WhyKept(x.Scope, x.Rules.Now); why != "" {
 		text += ". It " + why
 	}
 	return text + ". Your request would wait behind it: " + run
@@ -299,33 +295,6 @@ func forceReleaseCommandLine(h *lease.Summary) string {
 }
 
 func formatTime(t time.Time) string { return timetext.Format(t.UTC()) }
-
-// explainBlock adds what the advice for a blocked or quarantined scope needs.
-func (c *Coordinator) explainBlock(ctx context.Context, p access.Operator, view store.ScopeView, x *Explanation) error {
-	x.MayReopen = MayReopen(p, view.Record)
-	if view.Record.State != lease.Blocked && view.Record.State != lease.Quarantined {
-		return nil
-	}
-	left, err := c.core.Left(ctx, view)
-	if err != nil {
-		return err
-	}
-	x.closure, err = JudgeEvidence(ctx, c, ViewOf(p), left)
-	if err != nil {
-		return err
-	}
-	x.Reset = x.closure.Reset
-	x.Silent = left.Silent
-	x.OpenEffects = lease.UnresolvedEffects(left.Effects)
-	x.Checklist = *left.Checklist
-	x.ReopensIn = x.closure.ReopensIn
-	for _, e := range left.Finished {
-		if isUnderAny(e, left.Unsettled) {
-			x.Finished = append(x.Finished, e)
-		}
-	}
-	return nil
-}
 
 // MayReopen reports whether p has the role that reopens the closed scope r.
 func MayReopen(p access.Operator, r lease.Record) bool {
@@ -338,31 +307,31 @@ func MayReopen(p access.Operator, r lease.Record) bool {
 
 // adviseClosed returns the verdict on a closed scope, with the details that only an explanation has.
 func adviseClosed(x Explanation) advice {
-	if x.closure == nil {
+	if x.Closure == nil {
 		return nil
 	}
-	step := x.closure.Verdict.Step
-	a := Advise(*x.closure, x.MayReopen)
-	staysClosed := !x.Forecast.OpensAt().Equal(x.closure.ReopensAt)
+	step := x.Closure.Verdict.Step
+	a := Advise(*x.Closure, x.MayReopen)
+	staysClosed := !x.Forecast.OpensAt().Equal(x.Closure.ReopensAt)
 	if step == StepAwaitTime && staysClosed { // the forecast says until when
 		a.Status = nil
 	}
 	var out advice
 	switch {
 	case step == StepEndQuarantine:
-		out = repeatedAdvice(fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Reason))
+		out = repeatedAdvice(fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Record.Reason))
 	case step == StepResetByHand:
-		out = repeatedAdvice("The scope is blocked until it has been reset: " + x.Reason + ".")
-	case x.Reset == nil:
-		out = repeatedAdvice(fmt.Sprintf("%s is blocked: %s.", x.Scope, x.Reason))
+		out = repeatedAdvice("The scope is blocked until it has been reset: " + x.Record.Reason + ".")
+	case x.reset() == nil:
+		out = repeatedAdvice(fmt.Sprintf("%s is blocked: %s.", x.Scope, x.Record.Reason))
 	}
 	out = out.appendPlain(a.Status...)
 	awaitsHook := step == StepAwaitReset || step == StepResetByHand
 	if awaitsHook && x.Holder == nil && !x.Manual {
 		out = out.appendPlain(describeResetHooks(x))
 	}
-	if x.Reset == nil && len(x.OpenEffects) > 1 { // the reason names only the first
-		out = out.appendPlain("These have an unknown outcome: " + describeDestinations(x.OpenEffects) + ".")
+	if open := lease.UnresolvedEffects(x.Closure.Calls); x.reset() == nil && len(open) > 1 { // the reason names only the first
+		out = out.appendPlain("These have an unknown outcome: " + describeDestinations(open) + ".")
 	}
 	if a.Task != "" {
 		out = append(out, sentence{text: a.Task, command: a.Command})
@@ -374,7 +343,7 @@ func adviseClosed(x Explanation) advice {
 func adviseCleaning(x Explanation) []string {
 	h := x.Holder
 	activity := "resetting the scope"
-	if x.IsChecked {
+	if x.Record.State == lease.Open {
 		activity = "checking the health of the idle scope"
 	}
 	out := []string{fmt.Sprintf("Node %s has been %s since %s, with epoch %d.", h.Node, activity, formatTime(h.Since), h.Epoch)}
@@ -385,7 +354,7 @@ func adviseCleaning(x Explanation) []string {
 	return append(out, "Wait for the reset hook: the scope is free if the hook succeeds, and quarantined if it fails.")
 }
 
-func (x Explanation) hasLostHost() bool { return x.Reset != nil && x.Reset.hasLostHost }
+func (x Explanation) hasLostHost() bool { return x.reset() != nil && x.reset().hasLostHost }
 
 func describeResetHooks(x Explanation) string {
 	switch {
@@ -403,7 +372,7 @@ func adviseDevice(x Explanation) []string {
 	if x.Device != nil && x.Device.Labels != "" {
 		out = append(out, "Its labels are "+string(x.Device.Labels)+".")
 	}
-	if x.State == StateOwned && x.Device != nil && x.Device.State == DeviceResetting {
+	if x.State == StateOwned && x.Device != nil && x.Device.State == StatusResetting {
 		out = append(out, "Its job has finished: "+x.Device.Reason+".")
 	}
 	if x.State == StateOwned && x.Device != nil && slices.ContainsFunc(x.Device.Leases, hasSurvivors) {
@@ -411,7 +380,7 @@ func adviseDevice(x Explanation) []string {
 	}
 	switch {
 	case !x.isDeviceWithheld():
-	case x.Device.State == DeviceUnreachable:
+	case x.Device.State == StatusUnreachable:
 		out = append(out, "No job can get it now, because "+x.Device.Reason+". Check them: forgeyard nodes --health")
 	default:
 		out = append(out, "It is not free for every job: "+x.Device.Reason+".")
@@ -422,5 +391,5 @@ func adviseDevice(x Explanation) []string {
 // isDeviceWithheld reports whether a free scope is a device that not every job gets now, for a cause of its own.
 func (x Explanation) isDeviceWithheld() bool {
 	isFreeDevice := x.State == StateFree && x.Device != nil
-	return isFreeDevice && slices.Contains([]DeviceState{DeviceHeld, DeviceKept, DeviceUnreachable, DeviceResetting}, x.Device.State)
+	return isFreeDevice && slices.Contains([]ScopeStatus{StatusHeld, StatusKept, StatusUnreachable, StatusResetting}, x.Device.State)
 }

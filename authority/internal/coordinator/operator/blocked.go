@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -48,7 +49,7 @@ type Closure struct {
 
 	AllowsTimedBlocks bool // by its policy
 
-	WaitersByLabel []string // ids of the requests for any device that it could serve; see AddWaitersByLabel
+	WaitersByLabel []string // ids of the requests for any device that it could serve; see addWaitersByLabel
 
 	Verdict Verdict
 
@@ -174,11 +175,7 @@ func (c *Coordinator) Blocked(ctx context.Context, p access.Operator, on string,
 	if err != nil {
 		return none, err
 	}
-	rows, err := c.Closures(ctx, records.Rows)
-	if err != nil {
-		return none, err
-	}
-	err = c.AddWaitersByLabel(ctx, rows)
+	rows, err := c.describeWithWaiters(ctx, records.Rows)
 	return page.Map(page.Of[Closure]{Rows: rows, Next: records.Next, Total: records.Total}, ViewOf(p).redactClosure), err
 }
 
@@ -220,6 +217,24 @@ func (v View) redactClosure(c Closure) Closure {
 
 // Closures describes closed scopes, in the same order. It checks no rights.
 func (c *Coordinator) Closures(ctx context.Context, closed []lease.Record) ([]Closure, error) {
+	out, err := c.judgeRecords(ctx, closed)
+	if len(out) == 0 {
+		return nil, err
+	}
+	return out, c.addRefusalCounts(ctx, out)
+}
+
+// describeWithWaiters is Closures with WaitersByLabel.
+func (c *Coordinator) describeWithWaiters(ctx context.Context, closed []lease.Record) ([]Closure, error) {
+	out, err := c.Closures(ctx, closed)
+	if err != nil {
+		return nil, err
+	}
+	return out, c.addWaitersByLabel(ctx, out)
+}
+
+// judgeRecords is Closures without TurnedAway.
+func (c *Coordinator) judgeRecords(ctx context.Context, closed []lease.Record) ([]Closure, error) {
 	if len(closed) == 0 {
 		return nil, nil
 	}
@@ -235,17 +250,13 @@ func (c *Coordinator) Closures(ctx context.Context, closed []lease.Record) ([]Cl
 	if err := c.addUnsettledAndEffects(ctx, all); err != nil {
 		return nil, err
 	}
-	out, err := c.judgeScopes(ctx, all)
-	if err != nil {
-		return nil, err
-	}
-	return out, c.addRefusalCounts(ctx, out)
+	return c.judgeScopes(ctx, all)
 }
 
 // JudgeEvidence returns the closure of one scope as v shows it, without TurnedAway. It returns nil for an open
-// scope. Unlike Closures, it does not read the leases of other scopes. It checks no rights.
-func JudgeEvidence(ctx context.Context, c *Coordinator, v View, left coordinator.Left) (*Closure, error) {
-	if left.Record.State != lease.Blocked && left.Record.State != lease.Quarantined {
+// scope. It checks no rights.
+func (c *Coordinator) JudgeEvidence(ctx context.Context, v View, left coordinator.Left) (*Closure, error) {
+	if !isClosed(left.Record) {
 		return nil, nil
 	}
 	f := ClosureFacts{Record: left.Record, Unsettled: left.Unsettled, Silent: left.Silent}
@@ -332,9 +343,9 @@ func (c *Coordinator) addUnsettledAndEffects(ctx context.Context, all []ClosureF
 	for i, f := range all {
 		byScope[f.Record.Scope] = &all[i]
 	}
-	unsettled, err := c.cfg.Store.Unsettled(ctx, scope.Scope{}, noLimit)
+	unsettled, open, err := c.readUnsettled(ctx, all)
 	if err != nil {
-		return fmt.Errorf("read unsettled leases: %w", err)
+		return fmt.Errorf("read the unsettled leases and their effects: %w", err)
 	}
 	byLease := make(map[string]*ClosureFacts, len(unsettled))
 	for _, l := range unsettled {
@@ -343,16 +354,27 @@ func (c *Coordinator) addUnsettledAndEffects(ctx context.Context, all []ClosureF
 			byLease[l.ID] = f
 		}
 	}
-	open, err := c.cfg.Store.OpenEffects(ctx)
-	if err != nil {
-		return fmt.Errorf("read open effects: %w", err)
-	}
 	for _, e := range open {
 		if f := byLease[e.Effect.Lease]; f != nil {
 			f.Calls = append(f.Calls, e)
 		}
 	}
 	return nil
+}
+
+// readUnsettled returns at least the unsettled leases of the scopes, and their open effects by id. For a single
+// scope it reads no others.
+func (c *Coordinator) readUnsettled(ctx context.Context, all []ClosureFacts) ([]lease.Lease, []lease.Evidence, error) {
+	if len(all) > 1 {
+		leases, errLeases := c.cfg.Store.Unsettled(ctx, scope.Scope{}, noLimit)
+		open, errEffects := c.cfg.Store.OpenEffects(ctx)
+		return leases, open, errors.Join(errLeases, errEffects)
+	}
+	leases, errLeases := c.cfg.Store.Unsettled(ctx, all[0].Record.Scope, noLimit)
+	effects, errEffects := c.cfg.Store.Effects(ctx, all[0].Record.Scope, maxForecastEffects)
+	open := slices.DeleteFunc(effects, func(e lease.Evidence) bool { return !e.Unresolved() })
+	slices.SortFunc(open, func(a, b lease.Evidence) int { return strings.Compare(a.Effect.ID, b.Effect.ID) })
+	return leases, open, errors.Join(errLeases, errEffects)
 }
 
 // silentNodeCache caches which nodes have not reported since a data loss. They are the same for all

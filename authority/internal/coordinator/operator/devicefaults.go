@@ -1,10 +1,8 @@
 package operator
 
 import (
-	"context"
-	"fmt"
+	"slices"
 
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -29,47 +27,42 @@ type DeviceFault struct {
 	Nodes []string   // with FaultNoNode: the names or patterns of the nodes that are not alive
 }
 
-// ListDeviceFaults returns the faults of the devices of all tenants. It checks no rights, and asks no sidecar.
-func (c *Coordinator) ListDeviceFaults(ctx context.Context) ([]DeviceFault, error) {
-	devices := c.core.Inventory().All()
-	if len(devices) == 0 {
-		return nil, nil
-	}
-	records, err := c.readDeviceRecords(ctx, store.Selection{}.And(allDevices), devices)
-	if err != nil {
-		return nil, fmt.Errorf("read the state of the devices: %w", err)
-	}
-	rules := c.Facts()
-	var faults []DeviceFault
-	for _, d := range devices {
-		fault := c.collectDeviceFacts(rules, records, d).deriveFault()
-		if fault.Cause != "" {
+// ListDeviceFaults returns the faults of the devices of the set, by name.
+func (set *ScopeSet) ListDeviceFaults() (faults []DeviceFault) {
+	for s := range set.devices {
+		f := set.Of(s)
+		if fault := f.deriveFault(); fault.Cause != "" {
 			faults = append(faults, fault)
 		}
 	}
-	return faults, nil
+	slices.SortFunc(faults, func(a, b DeviceFault) int { return a.Scope.Compare(b.Scope) })
+	return faults
 }
 
-// deriveFault decides for the gauge and for the dashboard. It does not follow the state of the device, because
+// deriveFault decides for the gauge and for the dashboard. It does not follow the status of the device, because
 // a lease, a retry or a freeze hides a fault there.
-func (d deviceFacts) deriveFault() DeviceFault {
-	s := d.device.Scope
+func (f *ScopeFacts) deriveFault() DeviceFault {
+	s := f.Record.Scope
+	isExpectedToWork := f.Rules.CheckOwnedHere(s) == nil && f.InForce(reservation.Drain) == nil
 	switch {
-	case !d.isExpectedToWork():
+	case !isExpectedToWork:
 		return DeviceFault{}
-	case d.nodes.areAllSilent(s.Tenant(), d.device.Nodes):
-		return DeviceFault{Scope: s, Cause: FaultNoNode, Nodes: d.device.Nodes}
-	case d.nodes.areAllSilent(s.Tenant(), d.resetNodes):
-		return DeviceFault{Scope: s, Cause: FaultNoNode, Nodes: d.resetNodes}
-	case d.record.State == lease.Quarantined || d.reset.isFault():
+	case len(f.device.silentNodes) > 0:
+		return DeviceFault{Scope: s, Cause: FaultNoNode, Nodes: f.device.silentNodes}
+	case len(f.device.silentResetNodes) > 0:
+		return DeviceFault{Scope: s, Cause: FaultNoNode, Nodes: f.device.silentResetNodes}
+	case f.Record.State == lease.Quarantined || f.reset().isFault():
 		return DeviceFault{Scope: s, Cause: FaultReset}
 	}
 	return DeviceFault{}
 }
 
-// isExpectedToWork is false for a device that an operator has drained, or that another site owns.
-func (d deviceFacts) isExpectedToWork() bool {
-	return d.rules.CheckOwnedHere(d.device.Scope) == nil && d.describeInForce(reservation.Drain) == ""
+// isOutOfService reports whether the status is more than the normal wait for a holder or a reset.
+func (f *ScopeFacts) isOutOfService(status ScopeStatus) bool {
+	if status == StatusResetting && f.reset() != nil {
+		return f.reset().Failures > 0 || len(f.device.silentResetNodes) > 0
+	}
+	return slices.Contains([]ScopeStatus{StatusQuarantined, StatusDrained, StatusFrozen, StatusBlocked}, status)
 }
 
 // isFault reports whether the reset keeps its device from working. The start of a run does not change that,

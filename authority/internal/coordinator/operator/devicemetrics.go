@@ -64,57 +64,57 @@ func (s *DeviceScanner) Scan(ctx context.Context) error {
 	defer cancel()
 	c := s.operator
 	inv := c.core.Inventory()
-	rows := make([]Device, len(inv.All()))
-	for i, d := range inv.All() {
-		rows[i].Device = d
-	}
-	if _, err := c.addStoredStates(ctx, inv, View{}, store.Selection{}.And(allDevices), rows); err != nil {
+	set, err := c.readScopes(ctx, scopeQuery{scopes: inventory.ScopesOf(inv.All()), of: store.Selection{}.And(allDevices), maxWaiters: coordinator.MaxRows})
+	if err != nil {
 		return fmt.Errorf("read the state of the devices: %w", err)
 	}
-	counts, outages := map[DeviceState]int{}, inventory.Outages{}
-	for _, row := range rows {
-		counts[row.State]++
-		if row.isOutOfService {
-			outages[row.Scope] = row.Reason
+	counts, outages := map[ScopeStatus]int{}, inventory.Outages{}
+	var occupancies []inventory.Occupancy
+	for _, d := range inv.All() {
+		f := set.Of(d.Scope)
+		status, reason := View{}.deriveStatus(f)
+		counts[status]++
+		if f.isOutOfService(status) {
+			outages[d.Scope] = reason
+		} else {
+			occupancies = append(occupancies, f.toOccupancy(d, status))
 		}
 	}
 	s.setCounts(counts)
-	s.setDownDevices(rows)
+	s.setDownDevices(set)
 	c.core.ReplaceDeviceOutages(outages)
-	c.core.ReplaceDeviceAvailability(inventory.NewAvailability(inv, listOccupancies(rows)))
+	c.core.ReplaceDeviceAvailability(inventory.NewAvailability(inv, occupancies))
 	return nil
 }
 
-func listOccupancies(rows []Device) []inventory.Occupancy {
-	out := make([]inventory.Occupancy, 0, len(rows))
-	for _, row := range rows {
-		if row.isOutOfService {
-			continue
-		}
-		occupancy := inventory.Occupancy{Device: row.Device, IsBusy: row.State != DeviceFree, KeptFor: row.keptFor}
-		if row.State == DeviceHeld && len(row.Leases) == 1 {
-			occupancy.Holder = row.Leases[0].Holder
-			occupancy.EndsAt = row.Leases[0].PlannedEnd()
-		}
-		out = append(out, occupancy)
+func (f *ScopeFacts) toOccupancy(d *inventory.Device, status ScopeStatus) inventory.Occupancy {
+	occupancy := inventory.Occupancy{Device: d, IsBusy: status != StatusFree}
+	if status == StatusKept {
+		occupancy.KeptFor = f.device.setAsideFor
 	}
-	return out
+	if status == StatusHeld && len(f.Held) == 1 {
+		occupancy.Holder = f.Held[0].Holder
+		occupancy.EndsAt = f.Held[0].PlannedEnd()
+	}
+	return occupancy
 }
 
-func (s *DeviceScanner) setCounts(counts map[DeviceState]int) {
-	for _, state := range allDeviceStates() {
+func (s *DeviceScanner) setCounts(counts map[ScopeStatus]int) {
+	all := []ScopeStatus{
+		StatusElsewhere, StatusQuarantined, StatusDrained, StatusFrozen, StatusResetting, StatusBlocked,
+		StatusReserved, StatusHeld, StatusUnreachable, StatusKept, StatusFree,
+	}
+	for _, state := range all {
 		s.devices.WithLabelValues(string(state)).Set(float64(counts[state]))
 	}
 }
 
 // setDownDevices does not reset the gauge, so a scrape never misses a device that stays down.
-func (s *DeviceScanner) setDownDevices(rows []Device) {
+func (s *DeviceScanner) setDownDevices(set *ScopeSet) {
 	next := map[scope.Scope]string{}
-	for _, row := range rows {
-		if row.hasFault {
-			next[row.Scope] = safetext.JoinFirst(row.Nodes, maxNamedNodes, ", ")
-			s.down.WithLabelValues(row.Scope.String(), next[row.Scope]).Set(1)
-		}
+	for _, fault := range set.ListDeviceFaults() {
+		next[fault.Scope] = safetext.JoinFirst(set.devices[fault.Scope].entry.Nodes, maxNamedNodes, ", ")
+		s.down.WithLabelValues(fault.Scope.String(), next[fault.Scope]).Set(1)
 	}
 	for device, formerNodes := range s.downNodes {
 		nodes, isDown := next[device]

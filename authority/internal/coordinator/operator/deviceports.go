@@ -62,7 +62,7 @@ func (c *Coordinator) readLiveNodes(ctx context.Context) ([]store.Node, error) {
 	rules := c.Facts()
 	isAlive := map[string]bool{}
 	for _, s := range sessions {
-		if isSessionAlive(rules, s) {
+		if rules.AppearsAlive(s) {
 			isAlive[store.NodeKey(s.Node, s.Tenants)] = true
 		}
 	}

@@ -2,18 +2,14 @@ package operator
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
-	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
@@ -28,7 +24,7 @@ const allDevices = "*/" + string(scope.Device) + ":*"
 // Device is an entry of the inventory with its state.
 type Device struct {
 	*inventory.Device
-	State   DeviceState
+	State   ScopeStatus
 	Reason  string // why no job gets it now; empty if it is free, or simply held
 	Leases  []lease.Lease
 	ByLabel DeviceQueue
@@ -38,10 +34,6 @@ type Device struct {
 	RecentJobs       int // that got it in the last 24 hours
 	RecentFailedJobs int
 	MissingPorts     []string // the paths in its labels that none of its live nodes sees
-
-	isOutOfService bool
-	keptFor        string // the id of the request for any device for which it is set aside
-	hasFault       bool
 }
 
 // Waiting returns how many requests wait for the device, by its name or by its labels.
@@ -72,7 +64,7 @@ const maxNodeDevices = 500
 
 // ListNodeDevices is Coordinator.Devices for a node. It lists the devices that the node may acquire. Like the
 // evidence of a scope, a row has one holder at most, and names no waiting job.
-func ListNodeDevices(ctx context.Context, c *Coordinator, node string, tenants []string, q DeviceQuery) (page.Of[Device], error) {
+func (c *Coordinator) ListNodeDevices(ctx context.Context, node string, tenants []string, q DeviceQuery) (page.Of[Device], error) {
 	rules := c.core.DeviceRules()
 	mayAcquire := func(d *inventory.Device) bool {
 		return access.NodeOf(tenants, d.Scope.Tenant()) && rules.CheckNode(node, d) == nil
@@ -86,7 +78,7 @@ func redactDeviceForNode(d Device) Device {
 	d.Leases = d.Leases[:min(len(d.Leases), 1)]
 	d.ByLabel.First = nil
 	d.ByName.First = nil
-	if d.State == DeviceKept {
+	if d.State == StatusKept {
 		d.Reason = "an earlier job is served first, and waits for more than this device"
 	}
 	return d
@@ -118,10 +110,12 @@ func (c *Coordinator) listDevices(ctx context.Context, p access.Operator, q Devi
 	if err != nil {
 		return none, err
 	}
-	devices := page.Map(found, func(d *inventory.Device) Device { return Device{Device: d} })
-	if err := c.addDeviceStates(ctx, inv, ViewOf(p), of.And(allDevices), devices.Rows); err != nil {
+	set, err := c.readScopes(ctx, scopeQuery{scopes: inventory.ScopesOf(found.Rows), of: of.And(allDevices), maxWaiters: coordinator.MaxRows})
+	if err != nil {
 		return none, fmt.Errorf("read the state of the devices: %w", err)
 	}
+	c.addResetsUnderLeases(ctx, set)
+	devices := page.Map(found, func(d *inventory.Device) Device { return c.describeDevice(ViewOf(p), d, set.Of(d.Scope)) })
 	if err := c.addMissingPorts(ctx, devices.Rows); err != nil {
 		return none, fmt.Errorf("read the missing ports of the devices: %w", err)
 	}
@@ -137,137 +131,45 @@ func (c *Coordinator) FindDevices(p access.Operator, matches func(*inventory.Dev
 	return found
 }
 
-// Device returns one row of Devices, or nil if the inventory lacks s or the user does not read it.
-func (c *Coordinator) Device(ctx context.Context, p access.Operator, s scope.Scope) (*Device, error) {
-	inv, view := c.core.Inventory(), ViewOf(p)
-	if inv.Find(s) == nil || !view.Reads(s) {
-		return nil, nil
-	}
-	rows := []Device{{Device: inv.Find(s)}}
-	if err := c.addDeviceStates(ctx, inv, view, store.Selection{}.And(s.String()), rows); err != nil {
-		return nil, fmt.Errorf("read the state of %s: %w", s, err)
-	}
-	return &rows[0], nil
-}
-
-// ReadStoredDevice returns the state of a device without its queues, or nil if the inventory lacks s.
-// It checks no rights, and asks no sidecar.
+// ReadStoredDevice returns the row of a device, or nil if the inventory lacks s. It checks no rights, and asks no sidecar.
 func (c *Coordinator) ReadStoredDevice(ctx context.Context, s scope.Scope) (*Device, error) {
-	inv := c.core.Inventory()
-	if inv.Find(s) == nil {
+	entry := c.core.Inventory().Find(s)
+	if entry == nil {
 		return nil, nil
 	}
-	rows := []Device{{Device: inv.Find(s)}}
-	_, err := c.addStoredStates(ctx, inv, View{}, store.Selection{}.And(s.String()), rows)
-	return &rows[0], err
-}
-
-// addDeviceStates completes rows that have only their entries. of selects at least these.
-func (c *Coordinator) addDeviceStates(ctx context.Context, inv *inventory.Inventory, view View, of store.Selection, rows []Device) error {
-	queues, err := c.addStoredStates(ctx, inv, view, of, rows)
+	set, err := c.readScopeForForecast(ctx, s, coordinator.MostAhead)
 	if err != nil {
-		return err
-	}
-	c.showResetsUnderJobLeases(ctx, rows)
-	for i := range rows {
-		row, queue := &rows[i], inv.QueueOf(rows[i].Device)
-		row.ByName = listNameQueue(view, row.Scope, queues[row.Scope])
-		row.ByLabel = c.listLabelQueue(row.Device, view, queue, queues[queue])
-	}
-	return nil
-}
-
-// addStoredStates sets the states of the rows, as far as the store knows them. It returns the waiting requests,
-// by each scope that they ask for.
-func (c *Coordinator) addStoredStates(ctx context.Context, inv *inventory.Inventory, view View, of store.Selection, rows []Device) (map[scope.Scope][]waitqueue.Waiter, error) {
-	if len(rows) == 0 {
-		return nil, nil
-	}
-	devices := make([]*inventory.Device, len(rows))
-	for i, row := range rows {
-		devices[i] = row.Device
-	}
-	records, errRecords := c.readDeviceRecords(ctx, of, devices)
-	queues, errNames := c.readNameQueues(ctx, of)
-	byLabel, errLabels := c.readLabelQueues(ctx, inv, devices)
-	if err := errors.Join(errRecords, errNames, errLabels); err != nil {
 		return nil, err
 	}
-	maps.Copy(queues, byLabel)
-	f := c.Facts()
-	for i := range rows {
-		row := &rows[i]
-		facts := c.collectDeviceFacts(f, records, row.Device)
-		state, reason := facts.deriveState()
-		row.State = state
-		row.Reason = view.Text(reason)
-		row.Leases = facts.leases
-		row.isOutOfService = facts.isOutOfService(state)
-		row.hasFault = facts.deriveFault().Cause != ""
-	}
-	if err := c.explainFormerUses(ctx, inv, view, rows); err != nil {
-		return nil, err
-	}
-	if err := c.showKeptDevices(ctx, inv, view, queues, rows); err != nil {
-		return nil, err
-	}
-	return queues, nil
+	return new(c.describeDevice(View{}, entry, set.Of(s))), nil
 }
 
-// explainFormerUses completes the rows of the devices that are in use under a former inventory, by their own
-// name or by another one.
-func (c *Coordinator) explainFormerUses(ctx context.Context, inv *inventory.Inventory, view View, rows []Device) error {
-	byQueue := map[scope.Scope]*inventory.Aliases{}
-	for i := range rows {
-		row, queue := &rows[i], inv.QueueOf(rows[i].Device)
-		if byQueue[queue] == nil {
-			listings, err := engine.ReadListings(ctx, c.cfg.Store, queue.Tenant())
-			if err != nil {
-				return err
-			}
-			byQueue[queue] = inv.FindAliases(queue, listings)
-		}
-		if row.State == DeviceHeld && row.Reason == "" && byQueue[queue].Has(row.Scope) {
-			row.Reason = "it keeps its former labels until it is reset"
-		}
-		if row.State != DeviceFree {
-			continue
-		}
-		if err := c.showWithholdingAlias(ctx, view, row, byQueue[queue].Of(row.Scope)); err != nil {
-			return fmt.Errorf("read the former names of %s: %w", row.Scope, err)
+// describeDevice returns the row of a device as a view shows it.
+func (c *Coordinator) describeDevice(view View, entry *inventory.Device, f ScopeFacts) Device {
+	d := Device{Device: entry, Leases: f.Held}
+	d.State, d.Reason = view.deriveStatus(f)
+	if alias := f.device.alias; alias != nil && len(f.Held) == 0 && view.Reads(alias.Scope) {
+		d.Leases = f.device.aliasLeases
+	}
+	for i, w := range f.Queue {
+		d.ByName.addWaiter(view, entry.Scope, w, i+1)
+	}
+	rules := c.core.DeviceRules()
+	for i, w := range f.device.labelQueue {
+		if rules.CouldServe(entry, w) {
+			d.ByLabel.addWaiter(view, f.device.queue, w, i+1)
 		}
 	}
-	return nil
+	return d
 }
 
-// showWithholdingAlias shows a free device as held if it waits for one of its aliases.
-func (c *Coordinator) showWithholdingAlias(ctx context.Context, view View, row *Device, aliases []inventory.Alias) error {
-	if len(aliases) == 0 {
-		return nil
+// deriveStatus is ScopeFacts.DeriveStatus with a reason that names nothing hidden.
+func (v View) deriveStatus(f ScopeFacts) (ScopeStatus, string) {
+	if f.device.setAsideFor != "" && !v.Reads(f.device.queue) {
+		f.device.setAsideJob = "an earlier job"
 	}
-	own, err := c.cfg.Store.Scope(ctx, row.Scope)
-	if err != nil {
-		return err
-	}
-	wasGranted := own.Record.Epoch > 0
-	for _, alias := range aliases {
-		if !alias.Withholds(lease.Open, wasGranted) { // in no state, so its record is not needed
-			continue
-		}
-		former, err := c.cfg.Store.Scope(ctx, alias.Scope)
-		if err != nil {
-			return err
-		}
-		if !alias.Withholds(former.Record.State, wasGranted) {
-			continue
-		}
-		row.State, row.Reason = DeviceHeld, view.Text(alias.Describe())
-		if view.Reads(alias.Scope) {
-			row.Leases = former.Leases
-		}
-		return nil
-	}
-	return nil
+	status, reason := f.DeriveStatus()
+	return status, v.Text(reason)
 }
 
 // DeviceQueue is requests that wait, and that one device could serve.
@@ -287,18 +189,6 @@ func (q *DeviceQueue) addWaiter(view View, queue scope.Scope, w waitqueue.Waiter
 	}
 }
 
-// readNameQueues returns the waiting requests of a selection, by each scope that they name.
-func (c *Coordinator) readNameQueues(ctx context.Context, of store.Selection) (map[scope.Scope][]waitqueue.Waiter, error) {
-	waiters, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scopes: of, Limit: coordinator.MaxRows})
-	queues := map[scope.Scope][]waitqueue.Waiter{}
-	for _, w := range waiters {
-		for _, s := range w.Scopes() {
-			queues[s] = append(queues[s], w)
-		}
-	}
-	return queues, err
-}
-
 // readLabelQueues returns the requests for any device, by the queues of the devices.
 func (c *Coordinator) readLabelQueues(ctx context.Context, inv *inventory.Inventory, devices []*inventory.Device) (map[scope.Scope][]waitqueue.Waiter, error) {
 	out := map[scope.Scope][]waitqueue.Waiter{}
@@ -316,36 +206,8 @@ func (c *Coordinator) readLabelQueues(ctx context.Context, inv *inventory.Invent
 	return out, nil
 }
 
-func listNameQueue(view View, s scope.Scope, waiters []waitqueue.Waiter) (q DeviceQueue) {
-	for i, w := range waiters {
-		q.addWaiter(view, s, w, i+1)
-	}
-	return q
-}
-
-func (c *Coordinator) listLabelQueue(d *inventory.Device, view View, queue scope.Scope, waiters []waitqueue.Waiter) (q DeviceQueue) {
-	rules := c.core.DeviceRules()
-	for i, w := range waiters {
-		if rules.CouldServe(d, w) {
-			q.addWaiter(view, queue, w, i+1)
-		}
-	}
-	return q
-}
-
-// findBlockingSet returns the first request in the queue of s that keeps it from others while it waits for
-// further scopes, or nil.
-func findBlockingSet(queue []waitqueue.Waiter, s scope.Scope, now time.Time) *waitqueue.Waiter {
-	for i, w := range queue {
-		if w.IsSet() && blocksLaterRequests(w, s) && !w.LetsPass(s, now) {
-			return &queue[i]
-		}
-	}
-	return nil
-}
-
-// AddWaitersByLabel adds the requests for any device that wait for the closed ones.
-func (c *Coordinator) AddWaitersByLabel(ctx context.Context, closures []Closure) error {
+// addWaitersByLabel adds the requests for any device that wait for the closed ones.
+func (c *Coordinator) addWaitersByLabel(ctx context.Context, closures []Closure) error {
 	inv := c.core.Inventory()
 	var devices []*inventory.Device
 	var ofDevices []*Closure

@@ -1,7 +1,6 @@
 // Package operator carries out the requests of operators: lists, explanations, reservations, and
 // decisions about scopes and nodes. It checks rights and limits, and passes each change to
 // the engine or the store.
-// Package inmemory hands out Coordinator, so each of its exported methods is released for ever.
 //
 // # Guarantees
 //
@@ -17,6 +16,8 @@
 //     (authority/internal/rpc: TestFC86_NoRowNamesAScopeThatTheCallerDoesNotRead).
 //   - ClosureFacts.Judge alone decides the cause and the next step of a closed scope, so a job and an operator
 //     read the same (e2e/suites/scenario: TestVerdict_IsTheSameForAJobAndAnOperator).
+//   - ScopeFacts.DeriveStatus alone decides the status of a scope, and one loader reads its facts for all views
+//     (authority/internal/dashboard: TestForecast_AllViewsAgreeAndItThenHappens).
 //   - A Preview begins no transaction (TestAPreviewFollowsSetsWithoutATransactionAndHidesOtherTenants).
 //
 // Not guaranteed: that a list or an explanation shows one moment. It is made of several reads.

@@ -23,6 +23,9 @@ func TestFormatFencedRun_AddsConfineOnlyWhereItIsNeeded(t *testing.T) {
 	} {
 		parsed, err := scope.Parse(c.scope)
 		require.NoError(t, err)
-		require.Equal(t, c.want, formatFencedRun(Explanation{Scope: parsed, Policy: c.policy}))
+		var x Explanation
+		x.Scope = parsed
+		x.Policy = c.policy
+		require.Equal(t, c.want, formatFencedRun(x))
 	}
 }

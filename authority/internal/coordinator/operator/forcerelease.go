@@ -228,11 +228,11 @@ func (c *Coordinator) ScopesNeedingApproval(scopes []scope.Scope) (names []strin
 
 // adviseApproval says that a force release needs two operators, and which ones are requested.
 func adviseApproval(x Explanation) []string {
-	if x.Policy.ForceReleasePeople < 2 || x.Holder == nil && len(x.Forces) == 0 {
+	if x.Policy.ForceReleasePeople < 2 || x.Holder == nil && len(x.Pending) == 0 {
 		return nil
 	}
 	out := []string{"A force release of this scope needs two operators."}
-	for _, r := range x.Forces {
+	for _, r := range x.Pending {
 		out = append(out, fmt.Sprintf("%s has requested a force release at %s: %q. Until %s another operator can approve it: %s",
 			r.Actor, formatTime(r.At), r.Reason, formatTime(r.Until), r.Command()))
 	}

@@ -13,7 +13,7 @@ func adviseHolders(x Explanation) advice {
 	switch {
 	case x.Holder != nil && x.Holder.Shared:
 		out = adviseShared(x)
-	case x.HolderCount > 1:
+	case len(x.Held) > 1:
 		out = adviseHolder(x)
 	default:
 		return adviseHolder(x)
@@ -25,7 +25,7 @@ func adviseHolders(x Explanation) advice {
 			out = append(out, sentence{text: describeOneOfHolders(h) + " To end its lease:", command: command})
 		}
 	}
-	if more := x.HolderCount - len(x.Holders); more > 0 {
+	if more := len(x.Held) - len(x.Holders); more > 0 {
 		out = out.appendPlain(fmt.Sprintf("Further holders: %d. List all: forgeyard leases --scope %s", more, x.Scope))
 	}
 	return out
@@ -33,7 +33,7 @@ func adviseHolders(x Explanation) advice {
 
 func adviseShared(x Explanation) advice {
 	out := plainAdvice(
-		fmt.Sprintf("The scope is held in shared mode. Holders: %d. A request without --shared waits until all of them have ended.", x.HolderCount),
+		fmt.Sprintf("The scope is held in shared mode. Holders: %d. A request without --shared waits until all of them have ended.", len(x.Held)),
 		"A shared lease has no fencing token. However it ends, it does not block the scope.",
 	)
 	return out.appendPlain(describeUsualDuration(x.Usual)...)
@@ -66,7 +66,7 @@ func advisePipelineKeep(x Explanation) advice {
 	kept := fmt.Sprintf("The pipeline %s has kept the scope for its next job since %s, until %s.", h.Holder.ID, formatTime(h.Since), formatTime(h.Until))
 	out := plainAdvice(kept + describeKeepMaker(h) + " The keep itself runs nothing.")
 	result := "frees the scope at once"
-	if x.HolderCount > 1 {
+	if len(x.Held) > 1 {
 		result = "ends only the keep"
 	}
 	if slices.ContainsFunc(x.Holders, func(other *lease.Summary) bool { return other.Shared }) {

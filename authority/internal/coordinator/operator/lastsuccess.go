@@ -81,7 +81,7 @@ func isLateSuccess(rec lease.Record, l lease.Lease) bool {
 // adviseLastSuccess says what is live, and who has put it there. After a rollback that is not the highest ordinal.
 func adviseLastSuccess(x Explanation) []string {
 	l := x.LastSuccess
-	if l == nil && x.Ordinal != 0 {
+	if l == nil && x.Record.Ordinal != 0 {
 		return []string{"The last success is unknown: its lease is too old, was lost with the data, or is at another site."}
 	}
 	if l == nil {

@@ -341,23 +341,6 @@ func (c *Coordinator) addPositions(ctx context.Context, waiters []coordinator.Qu
 	return err
 }
 
-// explainQueue adds who waits for the scope.
-func (c *Coordinator) explainQueue(ctx context.Context, view View, x *Explanation) error {
-	if x.Queued == 0 {
-		return nil
-	}
-	waiting, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scope: x.Scope, Limit: coordinator.MostAhead})
-	for i, w := range waiting[:min(len(waiting), shownQueue)] {
-		x.Queue = append(x.Queue, view.QueuedRequest(w))
-		x.Queue[i].Position = i + 1
-	}
-	if i := slices.IndexFunc(waiting, func(w waitqueue.Waiter) bool { return blocksLaterRequests(w, x.Scope) }); i >= 0 {
-		first := view.QueuedRequest(waiting[i])
-		x.First = &first
-	}
-	return err
-}
-
 // blocksLaterRequests reports whether later requests for s must wait for w, even when s is free: w waits
 // for all of its scopes together. A parked request lets others pass.
 func blocksLaterRequests(w waitqueue.Waiter, s scope.Scope) bool {

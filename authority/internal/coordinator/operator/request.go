@@ -71,11 +71,7 @@ func (c *Coordinator) forecastRequest(ctx context.Context, r Request, scopes []s
 	if r.State != RequestWaiting || len(scopes) == 0 {
 		return nil, nil
 	}
-	inputs, err := c.readObstaclesOf(ctx, scopes)
-	if err != nil {
-		return nil, err
-	}
-	return c.forecastJob(ctx, r.waiter, inputs)
+	return c.forecastJob(ctx, r.waiter, scopes, maxForecastJobs)
 }
 
 func (c *Coordinator) readRequest(ctx context.Context, p access.Operator, id string) (Request, error) {

@@ -413,15 +413,6 @@ func (c *Coordinator) Reservations(ctx context.Context, p access.Operator, q Res
 	return page.Map(found, func(r reservation.Reservation) reservation.Reservation { return view.Reservation(facts.InEffect(r)) }), err
 }
 
-func (c *Coordinator) explainReservations(ctx context.Context, view View, x *Explanation) error {
-	facts := c.Facts()
-	alive, err := c.cfg.Store.ListReservations(ctx, store.ReservationFilter{Scopes: store.Selection{{x.Scope.String()}}, AsOf: facts.Earliest()})
-	for _, r := range alive {
-		x.Reservations = append(x.Reservations, view.Reservation(facts.InEffect(r)))
-	}
-	return err
-}
-
 // adviseReservations names the reservations, freezes and drains of the scope, with the commands
 // that use or lift them.
 func adviseReservations(x Explanation) []string {

@@ -240,16 +240,20 @@ func (v View) QueuedRequest(w waitqueue.Waiter) coordinator.QueuedRequest {
 	return coordinator.QueuedRequest{Waiter: w, Hidden: hidden}
 }
 
-// redactExplanation removes hidden names from the texts of x. Its queue and its reservations have none.
+// redactExplanation removes hidden names from the texts of x. Its waiters and its reservations have none.
 func (v View) redactExplanation(x *Explanation) {
-	x.Reason = v.Text(x.Reason)
-	if x.Drain != nil {
-		x.Drain.Detail = v.Text(x.Drain.Detail)
+	x.Record.Reason = v.Text(x.Record.Reason)
+	if x.Draining != nil {
+		x.Draining.EndDetail = v.Text(x.Draining.EndDetail)
 	}
-	for _, leases := range [][]lease.Lease{x.Recent, x.Unsettled} {
-		for i, l := range leases {
-			leases[i] = v.Lease(l)
-		}
+	if x.Closure != nil {
+		*x.Closure = v.redactClosure(*x.Closure)
+	}
+	if x.LastSuccess != nil {
+		*x.LastSuccess = v.Lease(*x.LastSuccess)
+	}
+	for i, l := range x.Recent {
+		x.Recent[i] = v.Lease(l)
 	}
 	for i, a := range x.Audit {
 		x.Audit[i] = v.Audit(a)

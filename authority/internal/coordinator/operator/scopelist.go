@@ -11,10 +11,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
-	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -29,8 +27,8 @@ const (
 // ListedScope is a row of the list of scopes.
 type ListedScope struct {
 	Scope       scope.Scope
-	State       DeviceState   // every scope has the states of a device
-	OtherStates []DeviceState // what else closes it, and "silent" if the node of a holder is
+	State       ScopeStatus
+	OtherStates []ScopeStatus // what else closes it, and "silent" if the node of a holder is
 	Holders     []lease.Holder
 	IsShared    bool             // it is held in shared mode
 	Keeps       []*lease.Summary // of those holders that are keeps
@@ -62,7 +60,7 @@ type ScopeExport struct {
 }
 
 // NewScopeExport reads the names of the scopes that Coordinator.Scopes lists for a pattern.
-func NewScopeExport(ctx context.Context, c *Coordinator, p access.Operator, pattern string) (*ScopeExport, error) {
+func (c *Coordinator) NewScopeExport(ctx context.Context, p access.Operator, pattern string) (*ScopeExport, error) {
 	of, err := selectReadableScopes(p, pattern)
 	if err != nil {
 		return nil, err
@@ -139,40 +137,18 @@ func (c *Coordinator) describeScopes(ctx context.Context, of store.Selection, na
 	if err != nil || len(scopes) == 0 {
 		return nil, err
 	}
-	var devices []*inventory.Device
-	for _, s := range scopes {
-		devices = append(devices, cmp.Or(c.core.Inventory().Find(s), &inventory.Device{Scope: s}))
-	}
 	if len(names) <= maxNamedScopes {
 		of = store.Selection{names}
 	}
-	records, errRecords := c.readDeviceRecords(ctx, of, devices)
-	queues, errQueues := c.readNameQueues(ctx, of)
+	set, errSet := c.readScopes(ctx, scopeQuery{scopes: scopes, of: of, maxWaiters: coordinator.MaxRows})
 	last, errLast := c.cfg.Store.LastLeases(ctx, scopes, 1)
-	if err := errors.Join(errRecords, errQueues, errLast); err != nil {
+	if err := errors.Join(errSet, errLast); err != nil {
 		return nil, fmt.Errorf("read the state of the scopes: %w", err)
 	}
-	f := c.Facts()
-	rows := make([]ListedScope, len(devices))
-	for i, d := range devices {
-		s := d.Scope
-		rows[i] = ListedScope{Scope: s, Waiting: records.records[s].Queued}
-		facts := c.collectDeviceFacts(f, records, d)
-		rows[i].State, _ = facts.deriveState()
-		rows[i].OtherStates = listOtherStates(facts, rows[i].State)
-		if facts.hasSilentHolder() {
-			rows[i].OtherStates = append(rows[i].OtherStates, DeviceState(forecast.Silent))
-		}
-		if rows[i].State == DeviceFree && findBlockingSet(queues[s], s, f.Now) != nil {
-			rows[i].State = DeviceKept
-		}
-		rows[i].IsShared = slices.ContainsFunc(records.leases[s], lease.Lease.IsShared)
-		for _, l := range records.leases[s] {
-			rows[i].Holders = append(rows[i].Holders, l.Holder)
-			if l.IsKeep() {
-				rows[i].Keeps = append(rows[i].Keeps, f.Summarize(l, lease.Session{}))
-			}
-		}
+	c.addResetsUnderLeases(ctx, set)
+	rows := make([]ListedScope, len(scopes))
+	for i, s := range scopes {
+		rows[i] = toListedScope(set.Of(s))
 		if len(last[s]) > 0 {
 			rows[i].LastGranted = last[s][0].AcquiredAt
 		}
@@ -180,30 +156,17 @@ func (c *Coordinator) describeScopes(ctx context.Context, of store.Selection, na
 	return rows, nil
 }
 
-func (d deviceFacts) hasSilentHolder() bool {
-	return slices.ContainsFunc(d.leases, func(l lease.Lease) bool {
-		needsRenewal := l.Session != "" && l.State != lease.Draining
-		return needsRenewal && d.nodes.areAllSilent(l.Scope.Tenant(), []string{l.Node})
-	})
-}
-
-// listOtherStates returns what closes a scope now, apart from the state that the list shows first.
-func listOtherStates(d deviceFacts, first DeviceState) []DeviceState {
-	if len(d.reservations) == 0 { // a block alone is the first state
-		return nil
-	}
-	var states []DeviceState
-	if d.record.State == lease.Blocked && first != DeviceResetting {
-		states = append(states, DeviceBlocked)
-	}
-	byKind := map[forecast.Kind]DeviceState{forecast.Frozen: DeviceFrozen, forecast.Drained: DeviceDrained, forecast.Reserved: DeviceReserved}
-	for _, o := range forecast.ListClosures(forecast.Input{Rules: d.rules, Record: d.record, Reservations: d.reservations}) {
-		state, isListed := byKind[o.Kind]
-		if isListed && o.From.IsZero() && !slices.Contains(states, state) {
-			states = append(states, state)
+func toListedScope(f ScopeFacts) ListedScope {
+	row := ListedScope{Scope: f.Record.Scope, Waiting: f.Record.Queued, IsShared: f.IsShared()}
+	row.State, _ = f.DeriveStatus()
+	row.OtherStates = f.ListOtherStatuses(row.State)
+	for _, l := range f.Held {
+		row.Holders = append(row.Holders, l.Holder)
+		if l.IsKeep() {
+			row.Keeps = append(row.Keeps, f.Rules.Summarize(l, lease.Session{}))
 		}
 	}
-	return slices.DeleteFunc(states, func(s DeviceState) bool { return s == first })
+	return row
 }
 
 // ScopeQuery selects scopes that were ever granted.
@@ -231,7 +194,7 @@ func (c *Coordinator) FindScopes(ctx context.Context, p access.Operator, q Scope
 }
 
 // FindScopesBriefly is FindScopes with one scan of the table. Its total stops one above page.MaxBriefTotal.
-func FindScopesBriefly(ctx context.Context, c *Coordinator, p access.Operator, q ScopeQuery) (found Found, err error) {
+func (c *Coordinator) FindScopesBriefly(ctx context.Context, p access.Operator, q ScopeQuery) (found Found, err error) {
 	of, err := q.toSelection(p)
 	if err != nil {
 		return found, err

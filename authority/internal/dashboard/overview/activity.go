@@ -8,7 +8,6 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -85,10 +84,7 @@ func newBusyScope(s *Scope) BusyScope {
 	if len(s.Queue) == 0 {
 		return busy
 	}
-	held := make([]lease.Lease, len(s.Held))
-	for i, h := range s.Held {
-		held[i] = *h.Lease
-	}
+	held := s.set.Held[s.Scope]
 	for _, w := range s.Queue {
 		if operator.IsStandby(w, held) {
 			continue
@@ -103,7 +99,9 @@ func newBusyScope(s *Scope) BusyScope {
 }
 
 // hasOnlyTimedBlock reports whether Board.Reopening says all that there is to say about s.
-func (s BusyScope) hasOnlyTimedBlock() bool { return s.State == Reopening && len(s.Held) == 0 }
+func (s BusyScope) hasOnlyTimedBlock() bool {
+	return s.Closure != nil && s.Closure.Verdict.Step == operator.StepAwaitTime && len(s.Held) == 0
+}
 
 func compareLongestWaitFirst(x, y BusyScope) int {
 	return cmp.Or(x.oldestWait.Compare(y.oldestWait), cmp.Compare(x.Name, y.Name))

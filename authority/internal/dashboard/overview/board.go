@@ -36,7 +36,7 @@ type Board struct {
 	Closed []*Scope
 	// Reopening has the scopes with a timed block.
 	Reopening []*Scope
-	// Unlisted counts the closed scopes beyond the first MaxClosures, which are in neither list.
+	// Unlisted counts the closed scopes beyond the first operator.MaxClosures, which are in neither list.
 	Unlisted int
 	Nodes    []*Node
 	// Outages are those of the last hour that most nodes have shared, the oldest first. They are over, so they are no Cases.
@@ -60,19 +60,32 @@ type Board struct {
 	bySession map[string]*Node
 	byName    map[string][]*Node
 	records   *records
+	view      operator.View
 }
 
 // Scope is a scope that is held, waited for or closed.
 type Scope struct {
-	Scope   scope.Scope
-	Name    string // Scope as text
+	Scope  scope.Scope
+	Name   string // Scope as text
+	Status operator.ScopeStatus
+	// OtherStatuses has what else closes it.
+	OtherStatuses []operator.ScopeStatus
+	// State is the most urgent of its statuses and of the states of its leases. It orders the lists.
 	State   State
 	Held    []*Held
 	Queue   []*waitqueue.Waiter
 	Oldest  time.Time                // since when the longest waiter waits
-	Closure *operator.Closure        // nil: it is open, or not among the first MaxClosures
+	Closure *operator.Closure        // nil: it is open, or not among the first operator.MaxClosures
 	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
 	Usual   coordinator.Usual
+
+	set *operator.ScopeSet
+}
+
+// Forecast reads no store. It simulates the queue, so call it only for the rows that a page shows.
+func (s *Scope) Forecast() forecast.Scope {
+	facts := s.set.Of(s.Scope)
+	return facts.ComputeForecast()
 }
 
 // Waiting counts the requests that wait for the scope, as WaitingFor does.
@@ -119,13 +132,14 @@ type Held struct {
 }
 
 func newBoard(r *records, p access.Operator) *Board {
-	b := &Board{Now: r.now, records: r, scopes: make(map[scope.Scope]*Scope, len(r.leases))}
-	reads := operator.ViewOf(p).Reads
+	rows := r.scopes.Rows
+	b := &Board{Now: r.now, records: r, view: operator.ViewOf(p), scopes: make(map[scope.Scope]*Scope, len(rows.Leases))}
+	reads := b.view.Reads
 	b.addNodes(r.nodes, p)
-	b.addLeases(r, reads)
-	b.addWaiters(r.waiters, reads)
-	b.addClosedScopes(r, reads)
-	b.addReservations(r.reservations, p)
+	b.addLeases(rows.Leases)
+	b.addWaiters(rows.Waiters)
+	b.addClosedScopes(rows.Scopes)
+	b.addReservations(rows.Reservations, p)
 	b.addUnknownOutcomes(r, p)
 	b.faults = slices.DeleteFunc(slices.Clone(r.faults), func(f operator.DeviceFault) bool { return !reads(f.Scope) })
 	b.sortWorstFirst()
@@ -138,12 +152,53 @@ func newBoard(r *records, p access.Operator) *Board {
 // Blocked counts the closed scopes, also those with a timed block. It leaves out those that a reset hook takes.
 func (b *Board) Blocked() int { return len(b.Closed) + len(b.Reopening) + b.Unlisted }
 
-// Scope returns what the Board knows of s. A scope that it does not know is free.
+// Scope returns what the Board knows of s. A scope of which it has no record counts as open.
 func (b *Board) Scope(s scope.Scope) *Scope {
 	if known := b.scopes[s]; known != nil {
 		return known
 	}
-	return &Scope{Scope: s, Name: s.String(), State: Free}
+	return b.newScope(b.records.scopes.Of(s))
+}
+
+// IdleScope is Scope for a record that was read apart. It returns nil if the scope is among Scopes.
+func (b *Board) IdleScope(rec lease.Record) *Scope {
+	if b.scopes[rec.Scope] != nil {
+		return nil
+	}
+	facts := b.records.scopes.Of(rec.Scope)
+	facts.Record = rec
+	return b.newScope(facts)
+}
+
+func (b *Board) newScope(f operator.ScopeFacts) *Scope {
+	s := &Scope{Scope: f.Record.Scope, Name: f.Record.Scope.String(), Closure: f.Closure, Usual: f.Usual, set: b.records.scopes}
+	s.Status, _ = f.DeriveStatus()
+	s.OtherStatuses = f.ListOtherStatuses(s.Status)
+	s.State = State(s.Status)
+	for _, other := range s.OtherStatuses {
+		s.raiseState(State(other))
+	}
+	if s.State == Blocked && s.Closure != nil && s.Closure.Verdict.Step == operator.StepAwaitTime {
+		s.State = Reopening
+	}
+	if shut := f.Shut(); shut != nil {
+		s.Shut = new(b.view.Reservation(*shut))
+	}
+	return s
+}
+
+func (s *Scope) raiseState(state State) {
+	if state.Compare(s.State) < 0 {
+		s.State = state
+	}
+}
+
+// Trouble returns the state of the worst holder, if that needs attention and no status says so. Otherwise it is empty.
+func (s *Scope) Trouble() State {
+	if slices.Contains([]State{Overdue, Uncertain, Flapping, Draining}, s.State) {
+		return s.State
+	}
+	return ""
 }
 
 // Scopes returns all scopes that are held, waited for or closed, in no order.
@@ -183,18 +238,15 @@ func (b *Board) getOrAddScope(s scope.Scope) *Scope {
 	return known
 }
 
-func (b *Board) addLeases(r *records, reads func(scope.Scope) bool) {
-	for i := range r.leases {
-		l := &r.leases[i]
-		if !reads(l.Scope) {
+func (b *Board) addLeases(all []lease.Lease) {
+	for i := range all {
+		l := &all[i]
+		if !b.view.Reads(l.Scope) {
 			continue
 		}
 		h := &Held{Lease: l, Of: b.getOrAddScope(l.Scope), Node: b.bySession[l.Session]}
-		h.Of.Usual = r.usual[l.Scope]
 		h.State = StateOf(*l, h.Node, h.Of.Usual, b.Now)
-		if h.Of.State == Free || h.State.Compare(h.Of.State) < 0 {
-			h.Of.State = h.State
-		}
+		h.Of.raiseState(h.State)
 		if h.Node != nil {
 			h.Node.Held = append(h.Node.Held, h)
 		}
@@ -227,11 +279,11 @@ func StateOf(l lease.Lease, n *Node, usual coordinator.Usual, now time.Time) Sta
 	return Owned
 }
 
-func (b *Board) addWaiters(all []waitqueue.Waiter, reads func(scope.Scope) bool) {
+func (b *Board) addWaiters(all []waitqueue.Waiter) {
 	for i := range all {
 		w, seen := &all[i], false
 		for _, a := range w.ScopeRequests {
-			if !reads(a.Scope) {
+			if !b.view.Reads(a.Scope) {
 				continue
 			}
 			s := b.getOrAddScope(a.Scope)
@@ -241,11 +293,6 @@ func (b *Board) addWaiters(all []waitqueue.Waiter, reads func(scope.Scope) bool)
 			if len(s.Queue) == 0 || w.FirstAskedAt().Before(s.Oldest) {
 				s.Oldest = w.FirstAskedAt()
 			}
-			if s.IsDeviceQueue() {
-				s.State = DeviceQueue
-			} else if s.State == Free {
-				s.State = Kept
-			}
 			s.Queue, seen = append(s.Queue, w), true
 		}
 		if seen {
@@ -254,98 +301,36 @@ func (b *Board) addWaiters(all []waitqueue.Waiter, reads func(scope.Scope) bool)
 	}
 }
 
-func (b *Board) addClosedScopes(r *records, reads func(scope.Scope) bool) {
-	for i, rec := range r.closed {
-		if !reads(rec.Scope) {
+func (b *Board) addClosedScopes(records []lease.Record) {
+	for _, rec := range records {
+		if rec.State == lease.Open || !b.view.Reads(rec.Scope) {
 			continue
 		}
-		if i >= len(r.closures) {
+		if b.records.scopes.Closures[rec.Scope] == nil {
 			b.Unlisted++
 			continue
 		}
-		s := b.getOrAddScope(rec.Scope)
-		s.Closure, s.State = &r.closures[i], ClosedState(r.closures[i])
-		if s.Closure.Cause == operator.CauseResetting {
+		switch s := b.getOrAddScope(rec.Scope); {
+		case s.Closure.Cause == operator.CauseResetting:
 			b.resetting = append(b.resetting, s)
-			continue
-		}
-		if s.State == Reopening {
+		case s.Closure.Verdict.Step == operator.StepAwaitTime:
 			b.Reopening = append(b.Reopening, s)
-			continue
+		default:
+			b.Closed = append(b.Closed, s)
 		}
-		b.Closed = append(b.Closed, s)
 	}
-}
-
-// ClosedState returns the state of a closed scope.
-func ClosedState(c operator.Closure) State {
-	switch {
-	case c.Record.State == lease.Quarantined:
-		return Quarantined
-	case c.Present.Purpose == lease.Clean:
-		return Cleaning
-	case c.Cause == operator.CauseResetting:
-		return Resetting
-	case c.Verdict.Step == operator.StepAwaitTime:
-		return Reopening
-	}
-	return Blocked
 }
 
 func (b *Board) addReservations(all []reservation.Reservation, p access.Operator) {
-	readable, view := operator.Readable(p), operator.ViewOf(p)
+	readable := operator.Readable(p)
 	for _, r := range all {
 		if r.State.Alive() && readable.Selects(r.On) {
-			b.Reservations = append(b.Reservations, view.Reservation(r))
+			b.Reservations = append(b.Reservations, b.view.Reservation(r))
 		}
 	}
 	slices.SortFunc(b.Reservations, func(x, y reservation.Reservation) int {
 		return cmp.Or(x.StartsAt.Compare(y.StartsAt), strings.Compare(x.ID, y.ID))
 	})
-	for i, r := range b.Reservations {
-		if r.State != reservation.Active {
-			continue
-		}
-		for _, s := range b.Queues {
-			if s.Shut == nil && r.Matches(s.Name) {
-				s.applyReservation(&b.Reservations[i])
-			}
-		}
-	}
-}
-
-// WithReservation returns s, or a copy with the active reservation of a scope that seems free. The Board
-// itself has that only for the scopes that are waited for.
-func (b *Board) WithReservation(s *Scope) *Scope {
-	at := slices.IndexFunc(b.Reservations, func(r reservation.Reservation) bool { return r.State == reservation.Active && r.Matches(s.Name) })
-	if s.State != Free || at < 0 {
-		return s
-	}
-	closed := *s
-	closed.Shut, closed.State = &b.Reservations[at], ReservationState(b.Reservations[at])
-	return &closed
-}
-
-func (s *Scope) applyReservation(r *reservation.Reservation) {
-	s.Shut = r
-	if s.State == Reopening { // as for a timed block that no job waits for
-		return
-	}
-	if state := ReservationState(*r); s.State == Kept || state.Compare(s.State) < 0 {
-		s.State = state
-	}
-}
-
-// ReservationState returns the state that a reservation gives its scopes.
-func ReservationState(r reservation.Reservation) State {
-	switch r.Kind {
-	case reservation.Freeze:
-		return Frozen
-	case reservation.Drain:
-		return Drained
-	default:
-		return Reserved
-	}
 }
 
 // addUnknownOutcomes leaves out calls that are in flight, and killed commands, which are no calls.
@@ -367,6 +352,7 @@ func (b *Board) addUnknownOutcomes(r *records, p access.Operator) {
 func (b *Board) sortWorstFirst() {
 	slices.SortFunc(b.Queues, (*Scope).Compare)
 	slices.SortFunc(b.Closed, (*Scope).Compare)
+	slices.SortFunc(b.resetting, (*Scope).Compare)
 	slices.SortFunc(b.Reopening, (*Scope).Compare)
 	slices.SortFunc(b.Leases, (*Held).Compare)
 	for _, s := range b.Closed {
@@ -418,30 +404,4 @@ func (b *Board) computeVersion() uint64 {
 	}
 	fmt.Fprint(sum, b.Unlisted, len(b.Outages), len(b.Calls), len(b.Keys), len(b.Cases), b.faults)
 	return sum.Sum64()
-}
-
-// Forecast returns the forecast of a scope of the Board. It reads no store. Call it only for the rows that a
-// page shows, because it scans all reservations.
-func (b *Board) Forecast(s *Scope) forecast.Scope {
-	record := lease.Record{Scope: s.Scope, State: lease.Open}
-	if s.Closure != nil {
-		record = s.Closure.Record
-	}
-	in := b.records.newForecastInput(record, s.Closure)
-	in.Rules.Now = b.Now // at a later time, sessions that were renewed since the read would seem expired
-	in.Sessions = b.records.sessions
-	in.Effects = b.records.calls
-	in.Usual = s.Usual.Median
-	for _, h := range s.Held {
-		in.Leases = append(in.Leases, *h.Lease)
-	}
-	for _, w := range s.Queue[:min(len(s.Queue), operator.MaxForecastJobs)] {
-		in.Queue = append(in.Queue, *w)
-	}
-	for _, r := range b.records.reservations {
-		if r.Matches(s.Name) {
-			in.Reservations = append(in.Reservations, r)
-		}
-	}
-	return forecast.Of(in)
 }

@@ -1,6 +1,9 @@
 package overview
 
-import "github.com/forgeyard/concurrency/shared/rules/waitqueue"
+import (
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
+)
 
 // Chain is a request that waits in several queues, with those queued behind it at free scopes.
 type Chain struct {
@@ -19,7 +22,7 @@ func (b *Board) Chains(limit int) (out []Chain) {
 		for _, a := range w.ScopeRequests {
 			switch s := b.scopes[a.Scope]; {
 			case s == nil: // the user does not read it
-			case s.State != Kept:
+			case s.Status != operator.StatusKept && s.Status != operator.StatusFree:
 				c.Busy = append(c.Busy, s)
 			case len(s.Queue) > 1 && s.Queue[0] == w && w.Parked == "":
 				c.Kept = append(c.Kept, s)

@@ -6,7 +6,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
 
-// State is the one word that a list says about a lease, a scope or a node.
+// State is the one word that a list says about a lease, a case or a node. A scope has one only for its urgency.
 type State string
 
 // The states of leases and scopes. Those of nodes are the conditions of package nodehealth.
@@ -20,16 +20,12 @@ const (
 	Quarantined State = "quarantined"
 	Frozen      State = "frozen"
 	Drained     State = "drained"
-	Reserved    State = "reserved"
 	Draining    State = "draining"
 	Cleaning    State = "cleaning"
 	Resetting   State = "resetting" // waits for its reset hook, which needs no operator
 	Reopening   State = "reopening" // is blocked until the time of reopen_after is over, which needs no operator
-	DeviceQueue State = "queue"     // of the requests for any device
 	Claimed     State = "claimed"   // to be reconciled
 	Owned       State = "owned"
-	Kept        State = "kept" // free, and the first waiter needs other scopes too
-	Free        State = "free"
 	Revoked     State = "revoked"
 )
 

@@ -18,7 +18,7 @@ import (
 
 func checkSingleOwner(f *facts) verdict {
 	var v verdict
-	for s, leases := range f.held {
+	for s, leases := range f.Held {
 		if len(leases) > 1 {
 			checkConcurrentLeases(f, &v, s, leases)
 		}
@@ -74,7 +74,7 @@ func checkEpochs(f *facts) verdict {
 		}
 	}
 	for _, l := range f.Leases {
-		if stored := f.recordOf(l.Scope).Epoch; l.Epoch > stored {
+		if stored := f.Records[l.Scope].Epoch; l.Epoch > stored {
 			fell(l.Scope, stored, l.Epoch)
 		}
 	}
@@ -117,12 +117,8 @@ func checkUnreconciled(f *facts) verdict {
 		if isOfOtherSite || f.hasContradictoryRecords(r) {
 			continue
 		}
-		state := strings.TrimSuffix(string(r.State), "-for-reconciliation")
-		text := fmt.Sprintf("%s is %s", r.Scope, state)
-		if !since.IsZero() {
-			text = fmt.Sprintf("%s has been %s for %s", r.Scope, state, formatDuration(f.Now.Sub(since)))
-		}
-		if n := len(f.queues[r.Scope]); n > 0 {
+		text := describeClosedScope(f, c, since)
+		if n := len(f.Queues[r.Scope]); n > 0 {
 			text += ", with " + formatCount(n, "waiting request")
 		}
 		found := v.addFinding(Warning, "%s: %s.", text, strings.TrimSuffix(r.Reason, ".")).withScope(r.Scope)
@@ -130,6 +126,20 @@ func checkUnreconciled(f *facts) verdict {
 	}
 	addUnsweptLeaseFindings(f, &v)
 	return v
+}
+
+// describeClosedScope names all statuses of a scope that was closed at a time, which may be zero.
+func describeClosedScope(f *facts, c *operator.Closure, since time.Time) string {
+	s := c.Record.Scope
+	statuses := f.listStatuses(s, c)
+	if len(statuses) == 1 && !since.IsZero() {
+		return fmt.Sprintf("%s has been %s for %s", s, statuses[0], formatDuration(f.Now.Sub(since)))
+	}
+	text := fmt.Sprintf("%s is %s", s, statuses[0])
+	for _, other := range statuses[1:] {
+		text += " and " + string(other)
+	}
+	return text
 }
 
 func addUnsweptLeaseFindings(f *facts, v *verdict) {
@@ -148,12 +158,12 @@ func isBeingReset(f *facts, c *operator.Closure, since time.Time) bool {
 	if c.Reset == nil || c.Reset.IsOverdue {
 		return false
 	}
-	return c.Reset.IsAutomatic || len(f.held[c.Record.Scope]) > 0 || !f.isSweepOverdue(since)
+	return c.Reset.IsAutomatic || len(f.Held[c.Record.Scope]) > 0 || !f.isSweepOverdue(since)
 }
 
 // unsweptLeaseReason says why the sweeper should have ended a lease. It is empty if it should not.
 func unsweptLeaseReason(f *facts, l lease.Lease) string {
-	s, known := f.sessions[l.Session]
+	s, known := f.SessionsByID[l.Session]
 	switch {
 	case l.Session == "": // of an operator, or a keep
 		if f.isSweepOverdue(l.MaxUntil) {
@@ -161,7 +171,7 @@ func unsweptLeaseReason(f *facts, l lease.Lease) string {
 		}
 	case !known:
 		return "its session does not exist"
-	case f.isSweepOverdue(s.ExpiresAt) && f.isSweepOverdue(s.ExpiresAt.Add(max(f.grace, s.LockDelay+s.Grace, f.rules.EndDelay(f.policy(l.Scope), l, s)))):
+	case f.isSweepOverdue(s.ExpiresAt.Add(f.grace)) && f.isSweepOverdue(f.rules.ForecastEnd(f.policy(l.Scope), l, s)):
 		return "its session expired " + formatDuration(f.Now.Sub(s.ExpiresAt)) + " ago"
 	}
 	return ""
@@ -193,7 +203,7 @@ func checkUnknownKeys(f *facts) verdict {
 	for _, k := range f.keys {
 		// The store notices a lost owner only when somebody uses the key. A key that began
 		// after the survey has a session that the survey lacks.
-		lost := f.isSweepOverdue(k.BegunAt) && idempotency.At(f.rules, k, f.sessions[k.Session]).State == idempotency.Unknown
+		lost := f.isSweepOverdue(k.BegunAt) && idempotency.At(f.rules, k, f.SessionsByID[k.Session]).State == idempotency.Unknown
 		if k.State != idempotency.Unknown && !lost {
 			continue
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -47,7 +46,7 @@ func checkOrphanedWaiters(f *facts) verdict {
 			v.addFinding(Warning, "Request %s of %s still waits for %s, although %s.", w.ID, w.Holder, s, why).withScope(s).setAdvice(advice, restartCommand)
 		}
 	}
-	for s, queue := range f.queues {
+	for s, queue := range f.Queues {
 		if isQueueStuck(f, s, queue) {
 			v.addFinding(Warning, "%s is free, and is not granted to %s, which has waited for %s.", s, queue[0].Holder, formatDuration(f.Now.Sub(queue[0].EnqueuedAt))).
 				withScope(s).setAdvice(advice, restartCommand)
@@ -58,7 +57,7 @@ func checkOrphanedWaiters(f *facts) verdict {
 
 // orphanedWaiterReason says why a request should have left its queue. It is empty if it should not.
 func orphanedWaiterReason(f *facts, w waitqueue.Waiter) string {
-	switch s, known := f.sessions[w.Session]; {
+	switch s, known := f.SessionsByID[w.Session]; {
 	case !known:
 		return "its session does not exist"
 	case f.isSweepOverdue(s.ExpiresAt):
@@ -71,13 +70,12 @@ func orphanedWaiterReason(f *facts, w waitqueue.Waiter) string {
 
 // isQueueStuck reports whether a free scope is neither granted nor due (I9). It ignores queues that
 // may wait for something else: for other scopes, for their domain, or for an operator.
-func isQueueStuck(f *facts, s scope.Scope, queue []*waitqueue.Waiter) bool {
-	r := f.recordOf(s)
-	if r.State != lease.Open || len(f.held[s]) > 0 || isDomainBarred(f, s) || !f.isSweepOverdue(r.DueAt) || !f.isSweepOverdue(queue[0].EnqueuedAt) {
+func isQueueStuck(f *facts, s scope.Scope, queue []waitqueue.Waiter) bool {
+	if !f.isSweepOverdue(f.Records[s].DueAt) || !f.isSweepOverdue(queue[0].EnqueuedAt) || f.listStatuses(s, nil)[0] != operator.StatusFree {
 		return false
 	}
-	return !slices.ContainsFunc(queue, func(w *waitqueue.Waiter) bool {
-		return len(w.ScopeRequests) > 1 || w.Parked != "" || orphanedWaiterReason(f, *w) != ""
+	return !slices.ContainsFunc(queue, func(w waitqueue.Waiter) bool {
+		return len(w.ScopeRequests) > 1 || w.Parked != "" || orphanedWaiterReason(f, w) != ""
 	})
 }
 
@@ -90,10 +88,11 @@ func isDomainBarred(f *facts, s scope.Scope) bool {
 // closed on purpose, or is a finding already. It also leaves out the standby of a controller.
 func checkLongWaits(f *facts) verdict {
 	v := verdict{summary: queuesSummary(f)}
-	for s, queue := range f.queues {
+	for s, queue := range f.Queues {
 		var oldest *waitqueue.Waiter
-		for _, w := range queue {
-			if w.Parked != "" || operator.IsStandby(w, f.held[s]) {
+		for i := range queue {
+			w := &queue[i]
+			if w.Parked != "" || operator.IsStandby(w, f.Held[s]) {
 				continue
 			}
 			if oldest == nil || w.EnqueuedAt.Before(oldest.EnqueuedAt) {
@@ -112,9 +111,9 @@ func checkLongWaits(f *facts) verdict {
 func checkQueueGrowth(f *facts) verdict {
 	v := verdict{summary: queuesSummary(f)}
 	if f.queuesBefore == nil {
-		v.summary = fmt.Sprintf("Checked the length of %s. Their growth is known %s after the start of this replica.", formatCount(len(f.queues), "queue"), formatDuration(f.limits.QueueWindow))
+		v.summary = fmt.Sprintf("Checked the length of %s. Their growth is known %s after the start of this replica.", formatCount(len(f.Queues), "queue"), formatDuration(f.limits.QueueWindow))
 	}
-	for s, queue := range f.queues {
+	for s, queue := range f.Queues {
 		now := len(queue)
 		half := f.queuesHalfway[s]
 		before := f.queuesBefore[s]
@@ -133,12 +132,12 @@ func checkQueueGrowth(f *facts) verdict {
 }
 
 func queuesSummary(f *facts) string {
-	return fmt.Sprintf("Checked %s in %s.", formatCount(len(f.Waiters), "request"), formatCount(len(f.queues), "queue"))
+	return fmt.Sprintf("Checked %s in %s.", formatCount(len(f.Waiters), "request"), formatCount(len(f.Queues), "queue"))
 }
 
 // describeHolders is a sentence about the holders of a scope.
 func describeHolders(f *facts, s scope.Scope) string {
-	leases := f.held[s]
+	leases := f.Held[s]
 	if len(leases) == 0 {
 		return "Nobody holds the scope."
 	}

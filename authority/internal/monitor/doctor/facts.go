@@ -14,7 +14,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
-	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -135,7 +134,7 @@ func (f *facts) judgeClosedScopes() map[scope.Scope]*operator.Closure {
 			Rules:        f.rules,
 			Record:       r,
 			Policy:       f.policyInForce(r),
-			Latest:       f.held[r.Scope],
+			Latest:       f.Held[r.Scope],
 			Unsettled:    f.unsettled[r.Scope],
 			Calls:        calls[r.Scope],
 			Pause:        f.history.Pause,
@@ -204,57 +203,30 @@ type hold struct {
 // records are a survey with its indexes.
 type records struct {
 	store.Survey
-	scopes    map[scope.Scope]*lease.Record
-	sessions  map[string]lease.Session
+	operator.ScopeIndex
 	nodes     map[string]store.Node // by store.NodeKey
-	held      map[scope.Scope][]lease.Lease
 	unsettled map[scope.Scope][]lease.Lease
-	queues    map[scope.Scope][]*waitqueue.Waiter // in the order in which they are served
 }
 
 func indexSurvey(s store.Survey) records {
 	r := records{
-		Survey:   s,
-		scopes:   make(map[scope.Scope]*lease.Record, len(s.Scopes)),
-		sessions: make(map[string]lease.Session, len(s.Sessions)),
-		nodes:    make(map[string]store.Node, len(s.Nodes)),
-		held:     make(map[scope.Scope][]lease.Lease, len(s.Leases)),
-		queues:   map[scope.Scope][]*waitqueue.Waiter{},
+		Survey:     s,
+		ScopeIndex: operator.IndexScopes(s),
+		nodes:      coordinator.NodesByKey(s.Nodes),
+		unsettled:  map[scope.Scope][]lease.Lease{},
 	}
-	for i := range s.Scopes {
-		r.scopes[s.Scopes[i].Scope] = &s.Scopes[i]
-	}
-	for _, v := range s.Sessions {
-		r.sessions[v.ID] = v
-	}
-	for _, n := range s.Nodes {
-		r.nodes[store.NodeKey(n.Name, n.Tenants)] = n
-	}
-	for i := range s.Leases {
-		if of := s.Leases[i].Scope; r.held[of] == nil {
-			r.held[of] = s.Leases[i : i+1 : i+1] // most scopes have one lease, and need no copy
-		} else {
-			r.held[of] = append(r.held[of], s.Leases[i])
-		}
-	}
-	r.unsettled = map[scope.Scope][]lease.Lease{}
 	for _, l := range s.Unsettled {
 		r.unsettled[l.Scope] = append(r.unsettled[l.Scope], l)
-	}
-	for i, w := range s.Waiters {
-		for _, a := range w.ScopeRequests {
-			r.queues[a.Scope] = append(r.queues[a.Scope], &s.Waiters[i])
-		}
 	}
 	return r
 }
 
-// recordOf returns the record of a scope. It is zero if the survey has none.
-func (r *records) recordOf(s scope.Scope) lease.Record {
-	if rec := r.scopes[s]; rec != nil {
-		return *rec
-	}
-	return lease.Record{}
+// listStatuses returns the status of a scope, and then what else closes it. c is its closure, or nil.
+func (f *facts) listStatuses(s scope.Scope, c *operator.Closure) []operator.ScopeStatus {
+	known := f.Collect(s, f.rules, f.policyInForce)
+	known.Closure = c
+	status, _ := known.DeriveStatus()
+	return append([]operator.ScopeStatus{status}, known.ListOtherStatuses(status)...)
 }
 
 // nodeOf returns what is known of the node of a session. It is zero if nothing is.

@@ -215,7 +215,7 @@ func (d *Doctor) readRecords(ctx context.Context, f *facts) {
 	history := d.core.Engine.History()
 	f.wasSilent = d.isSilent(history)
 	f.pause = d.carried.trackExpiryPause(s.Now, history.Pause, d.core.MaxTTL+d.core.LockDelay)
-	f.queuesBefore, f.queuesHalfway = d.carried.sampleQueueLengths(d.core.Clock.Boot(), f.queues, d.cfg.Limits.QueueWindow)
+	f.queuesBefore, f.queuesHalfway = d.carried.sampleQueueLengths(d.core.Clock.Boot(), f.Queues, d.cfg.Limits.QueueWindow)
 }
 
 func (d *Doctor) readEpochs(ctx context.Context, f *facts) {
@@ -367,7 +367,7 @@ func compareHolds(f *facts, reports []connections.Report) (disputed, doubtful []
 			if err != nil || h.State != "owned" || !access.NodeOf(report.Tenants, s.Tenant()) {
 				continue
 			}
-			leases := f.held[s]
+			leases := f.Held[s]
 			isReported := func(l lease.Lease) bool { return l.ID == h.Lease && l.Node == report.Node }
 			if at := slices.IndexFunc(leases, isReported); at >= 0 {
 				if h.Unknown > 0 && f.policy(s).ForLease(leases[at]).OnUncleanEnd != lease.FreeAfter {
@@ -417,7 +417,7 @@ func (m *carriedState) trackExpiryPause(now time.Time, left, whole time.Duration
 
 // sampleQueueLengths keeps about ten samples of a window. It returns the lengths of one window ago and of
 // half a window ago, or nil while it has not watched for a whole window.
-func (m *carriedState) sampleQueueLengths(now boottime.Instant, queues map[scope.Scope][]*waitqueue.Waiter, window time.Duration) (before, halfway map[scope.Scope]int) {
+func (m *carriedState) sampleQueueLengths(now boottime.Instant, queues map[scope.Scope][]waitqueue.Waiter, window time.Duration) (before, halfway map[scope.Scope]int) {
 	if len(m.samples) == 0 || now.Sub(m.samples[len(m.samples)-1].at) >= window/10 {
 		s := sample{at: now, lengths: make(map[scope.Scope]int, len(queues))}
 		for sc, queue := range queues {

@@ -67,7 +67,7 @@ func (g gauges) updateFromFacts(f *facts) {
 	for _, w := range f.Waiters {
 		kind := w.ScopeRequests[0].Scope.Kind()
 		waiting[kind]++
-		if !operator.IsStandby(&w, f.held[w.ScopeRequests[0].Scope]) {
+		if !operator.IsStandby(&w, f.Held[w.ScopeRequests[0].Scope]) {
 			oldest[kind] = max(oldest[kind], f.Now.Sub(w.EnqueuedAt))
 		}
 	}

@@ -44,14 +44,14 @@ func newNodeLabels(node string, tenants []string) nodeLabels {
 func countByNode(f *facts, verdicts []verdict) nodeCounts {
 	counts := nodeCounts{leases: map[leaseLabels]int{}, standbys: map[standbyLabels]int{}, findings: map[findingLabels]int{}}
 	for _, l := range f.Leases {
-		if s, hasNode := f.sessions[l.Session]; hasNode { // a keep and the lease of an operator have none
+		if s, hasNode := f.SessionsByID[l.Session]; hasNode { // a keep and the lease of an operator have none
 			counts.leases[leaseLabels{newNodeLabels(s.Node, s.Tenants), l.Scope.Kind(), l.Holder.Kind, l.State}]++
 		}
 	}
 	for _, w := range f.Waiters {
 		wanted := w.ScopeRequests[0].Scope
-		s, hasNode := f.sessions[w.Session]
-		if hasNode && operator.IsStandby(&w, f.held[wanted]) {
+		s, hasNode := f.SessionsByID[w.Session]
+		if hasNode && operator.IsStandby(&w, f.Held[wanted]) {
 			counts.standbys[standbyLabels{newNodeLabels(s.Node, s.Tenants), wanted.Kind()}]++
 		}
 	}

@@ -78,7 +78,7 @@ func findUnwellNodes(f *facts) (found unwellNodes) {
 	}
 	byKey := map[string]unwellNode{} // two series with equal labels would fail the whole scrape
 	for id, status := range sessions {
-		s := f.sessions[id]
+		s := f.SessionsByID[id]
 		byKey[store.NodeKey(s.Node, s.Tenants)] = describeUnwellNode(f, s, status, leasesOf[id])
 	}
 	for _, n := range slices.SortedFunc(maps.Values(byKey), unwellNode.compareUrgency) {

@@ -23,7 +23,7 @@ func (s *Sender) addNextStep(ctx context.Context, m *message, ev *event, view st
 	if err != nil {
 		return err
 	}
-	c, err := operator.JudgeEvidence(ctx, operator.New(s.cfg.Core), operator.View{}, left)
+	c, err := operator.New(s.cfg.Core).JudgeEvidence(ctx, operator.View{}, left)
 	if err != nil {
 		return err
 	}

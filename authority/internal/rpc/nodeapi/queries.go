@@ -92,7 +92,7 @@ func ReadEvidence(ctx context.Context, c *nodes.Coordinator, judge *operator.Coo
 	if err != nil {
 		return nil, err
 	}
-	closure, err := operator.JudgeEvidence(ctx, judge, operator.View{}, left) // its texts all come from the evidence
+	closure, err := judge.JudgeEvidence(ctx, operator.View{}, left) // its texts all come from the evidence
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (s *stream) handleDevicePathsQuery() *pb.DownFrame {
 
 // handleDevicesQuery lists the devices that this node may acquire.
 func (s *stream) handleDevicesQuery(ctx context.Context, q *pb.ListDevicesRequest) *pb.DownFrame {
-	found, err := operator.ListNodeDevices(ctx, s.service.Operator, s.peer.Node, s.peer.Tenants, rpc.FromListDevicesRequest(q))
+	found, err := s.service.Operator.ListNodeDevices(ctx, s.peer.Node, s.peer.Tenants, rpc.FromListDevicesRequest(q))
 	if err != nil {
 		return &pb.DownFrame{Body: toFault(err)}
 	}

@@ -1051,8 +1051,10 @@ type ExplainScopeResponse struct {
 	HolderCount int32                `protobuf:"varint,1012,opt,name=holder_count,json=holderCount,proto3" json:"holder_count,omitempty"` // The number of all present holders.
 	Shared      bool                 `protobuf:"varint,1013,opt,name=shared,proto3" json:"shared,omitempty"`                              // True if the scope is held in shared mode.
 	// The last lease that has succeeded with an ordinal or an operation, also a rollback. Shared leases do not count.
-	// Absent if none is among the last 1,000 leases of the scope, or the last 20,000 once an ordinal has succeeded.
+	// Absent if there is none within retention.ended.
 	LastSuccess   *Lease `protobuf:"bytes,1020,opt,name=last_success,json=lastSuccess,proto3,oneof" json:"last_success,omitempty"`
+	RanSince      *Lease `protobuf:"bytes,1021,opt,name=ran_since,json=ranSince,proto3,oneof" json:"ran_since,omitempty"` // The last ordinary job that has ended since last_success, with its result.
+	Status        string `protobuf:"bytes,1022,opt,name=status,proto3" json:"status,omitempty"`                           // The word that all views have for the scope: see ListedScope.status.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1288,6 +1290,20 @@ func (x *ExplainScopeResponse) GetLastSuccess() *Lease {
 		return x.LastSuccess
 	}
 	return nil
+}
+
+func (x *ExplainScopeResponse) GetRanSince() *Lease {
+	if x != nil {
+		return x.RanSince
+	}
+	return nil
+}
+
+func (x *ExplainScopeResponse) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
 }
 
 // Brief is the advice about a scope for a reader who also sees its reason and its queue.
@@ -4893,7 +4909,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05total\x18\x04 \x01(\x05R\x05total\x12\x1b\n" +
 	"\tcut_nodes\x18\x05 \x03(\tR\bcutNodes\"+\n" +
 	"\x13ExplainScopeRequest\x12\x14\n" +
-	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xd1\v\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xbc\f\n" +
 	"\x14ExplainScopeResponse\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -4925,9 +4941,13 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\aholders\x18\xf3\a \x03(\v2!.forgeyard.concurrency.v1.SummaryR\aholders\x12\"\n" +
 	"\fholder_count\x18\xf4\a \x01(\x05R\vholderCount\x12\x17\n" +
 	"\x06shared\x18\xf5\a \x01(\bR\x06shared\x12H\n" +
-	"\flast_success\x18\xfc\a \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseH\x01R\vlastSuccess\x88\x01\x01B\b\n" +
+	"\flast_success\x18\xfc\a \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseH\x01R\vlastSuccess\x88\x01\x01\x12B\n" +
+	"\tran_since\x18\xfd\a \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseH\x02R\branSince\x88\x01\x01\x12\x17\n" +
+	"\x06status\x18\xfe\a \x01(\tR\x06statusB\b\n" +
 	"\x06_briefB\x0f\n" +
-	"\r_last_success\"9\n" +
+	"\r_last_successB\f\n" +
+	"\n" +
+	"_ran_since\"9\n" +
 	"\x05Brief\x12\x16\n" +
 	"\x06advice\x18\x01 \x03(\tR\x06advice\x12\x18\n" +
 	"\acommand\x18\x02 \x01(\tR\acommand\"\x84\x02\n" +
@@ -5386,110 +5406,111 @@ var file_forgeyard_concurrency_v1_concurrency_proto_depIdxs = []int32{
 	12,  // 31: forgeyard.concurrency.v1.ExplainScopeResponse.brief:type_name -> forgeyard.concurrency.v1.Brief
 	70,  // 32: forgeyard.concurrency.v1.ExplainScopeResponse.holders:type_name -> forgeyard.concurrency.v1.Summary
 	66,  // 33: forgeyard.concurrency.v1.ExplainScopeResponse.last_success:type_name -> forgeyard.concurrency.v1.Lease
-	65,  // 34: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
-	65,  // 35: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
-	73,  // 36: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
-	64,  // 37: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
-	64,  // 38: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
-	64,  // 39: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
-	64,  // 40: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
-	64,  // 41: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
-	64,  // 42: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
-	19,  // 43: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
-	64,  // 44: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
-	63,  // 45: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
-	64,  // 46: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
-	72,  // 47: forgeyard.concurrency.v1.Decision.policy_values:type_name -> forgeyard.concurrency.v1.PolicyValue
-	65,  // 48: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	76,  // 49: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	76,  // 50: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	64,  // 51: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
-	27,  // 52: forgeyard.concurrency.v1.CreateJoinTokenResponse.endpoint:type_name -> forgeyard.concurrency.v1.JoinEndpoint
-	30,  // 53: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
-	65,  // 54: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
-	65,  // 55: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
-	64,  // 56: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	65,  // 57: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	65,  // 58: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	20,  // 59: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
-	64,  // 60: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	77,  // 61: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	78,  // 62: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	64,  // 63: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
-	76,  // 64: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	78,  // 65: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	79,  // 66: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	76,  // 67: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	74,  // 68: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	65,  // 69: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
-	65,  // 70: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	64,  // 71: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
-	74,  // 72: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	65,  // 73: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	64,  // 74: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
-	74,  // 75: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	74,  // 76: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	80,  // 77: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	80,  // 78: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	0,   // 79: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
-	2,   // 80: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
-	5,   // 81: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
-	8,   // 82: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
-	10,  // 83: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
-	17,  // 84: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
-	14,  // 85: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
-	21,  // 86: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
-	23,  // 87: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
-	43,  // 88: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
-	45,  // 89: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
-	47,  // 90: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
-	49,  // 91: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
-	25,  // 92: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
-	28,  // 93: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
-	31,  // 94: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
-	33,  // 95: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
-	35,  // 96: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
-	39,  // 97: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
-	37,  // 98: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
-	51,  // 99: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
-	53,  // 100: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
-	55,  // 101: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
-	57,  // 102: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
-	59,  // 103: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
-	61,  // 104: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
-	41,  // 105: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
-	1,   // 106: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
-	3,   // 107: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
-	6,   // 108: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
-	9,   // 109: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
-	11,  // 110: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
-	18,  // 111: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
-	15,  // 112: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
-	22,  // 113: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
-	24,  // 114: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
-	44,  // 115: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
-	46,  // 116: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
-	48,  // 117: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
-	50,  // 118: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
-	26,  // 119: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
-	29,  // 120: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
-	32,  // 121: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
-	34,  // 122: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
-	36,  // 123: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
-	40,  // 124: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
-	38,  // 125: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
-	52,  // 126: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
-	54,  // 127: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
-	56,  // 128: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
-	58,  // 129: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
-	60,  // 130: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
-	62,  // 131: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
-	42,  // 132: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
-	106, // [106:133] is the sub-list for method output_type
-	79,  // [79:106] is the sub-list for method input_type
-	79,  // [79:79] is the sub-list for extension type_name
-	79,  // [79:79] is the sub-list for extension extendee
-	0,   // [0:79] is the sub-list for field type_name
+	66,  // 34: forgeyard.concurrency.v1.ExplainScopeResponse.ran_since:type_name -> forgeyard.concurrency.v1.Lease
+	65,  // 35: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
+	65,  // 36: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
+	73,  // 37: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
+	64,  // 38: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
+	64,  // 39: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
+	64,  // 40: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
+	64,  // 41: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
+	64,  // 42: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
+	64,  // 43: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
+	19,  // 44: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
+	64,  // 45: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
+	63,  // 46: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
+	64,  // 47: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
+	72,  // 48: forgeyard.concurrency.v1.Decision.policy_values:type_name -> forgeyard.concurrency.v1.PolicyValue
+	65,  // 49: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	76,  // 50: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	76,  // 51: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	64,  // 52: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
+	27,  // 53: forgeyard.concurrency.v1.CreateJoinTokenResponse.endpoint:type_name -> forgeyard.concurrency.v1.JoinEndpoint
+	30,  // 54: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
+	65,  // 55: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
+	65,  // 56: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
+	64,  // 57: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	65,  // 58: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	65,  // 59: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	20,  // 60: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
+	64,  // 61: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	77,  // 62: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	78,  // 63: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	64,  // 64: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
+	76,  // 65: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	78,  // 66: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	79,  // 67: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	76,  // 68: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	74,  // 69: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	65,  // 70: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
+	65,  // 71: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	64,  // 72: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
+	74,  // 73: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	65,  // 74: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	64,  // 75: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
+	74,  // 76: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	74,  // 77: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	80,  // 78: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	80,  // 79: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	0,   // 80: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
+	2,   // 81: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
+	5,   // 82: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
+	8,   // 83: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
+	10,  // 84: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
+	17,  // 85: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
+	14,  // 86: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
+	21,  // 87: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
+	23,  // 88: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
+	43,  // 89: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
+	45,  // 90: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
+	47,  // 91: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
+	49,  // 92: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
+	25,  // 93: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
+	28,  // 94: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
+	31,  // 95: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
+	33,  // 96: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
+	35,  // 97: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
+	39,  // 98: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
+	37,  // 99: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
+	51,  // 100: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
+	53,  // 101: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
+	55,  // 102: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
+	57,  // 103: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
+	59,  // 104: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
+	61,  // 105: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
+	41,  // 106: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
+	1,   // 107: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
+	3,   // 108: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
+	6,   // 109: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
+	9,   // 110: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
+	11,  // 111: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
+	18,  // 112: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
+	15,  // 113: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
+	22,  // 114: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
+	24,  // 115: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
+	44,  // 116: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
+	46,  // 117: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
+	48,  // 118: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
+	50,  // 119: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
+	26,  // 120: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
+	29,  // 121: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
+	32,  // 122: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
+	34,  // 123: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
+	36,  // 124: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
+	40,  // 125: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
+	38,  // 126: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
+	52,  // 127: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
+	54,  // 128: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
+	56,  // 129: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
+	58,  // 130: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
+	60,  // 131: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
+	62,  // 132: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
+	42,  // 133: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
+	107, // [107:134] is the sub-list for method output_type
+	80,  // [80:107] is the sub-list for method input_type
+	80,  // [80:80] is the sub-list for extension type_name
+	80,  // [80:80] is the sub-list for extension extendee
+	0,   // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_concurrency_proto_init() }

@@ -171,6 +171,7 @@ type Device struct {
 	RecentFailedJobs int32           `protobuf:"varint,12,opt,name=recent_failed_jobs,json=recentFailedJobs,proto3" json:"recent_failed_jobs,omitempty"` // Those of them that reported a failure, and were not cancelled.
 	// The paths in its labels, such as a serial port, that none of its live nodes sees. They do not change its state.
 	MissingPorts  []string `protobuf:"bytes,13,rep,name=missing_ports,json=missingPorts,proto3" json:"missing_ports,omitempty"`
+	Status        string   `protobuf:"bytes,14,opt,name=status,proto3" json:"status,omitempty"` // The word that all views have for the scope: see ListedScope.status.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -296,6 +297,13 @@ func (x *Device) GetMissingPorts() []string {
 	return nil
 }
 
+func (x *Device) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
+}
+
 // DeviceWaiter is a request that waits for a device.
 type DeviceWaiter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -371,7 +379,7 @@ const file_forgeyard_concurrency_v1_device_proto_rawDesc = "" +
 	"\x13ListDevicesResponse\x12:\n" +
 	"\adevices\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DeviceR\adevices\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\xe4\x04\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\xfc\x04\n" +
 	"\x06Device\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12D\n" +
 	"\x06labels\x18\x02 \x03(\v2,.forgeyard.concurrency.v1.Device.LabelsEntryR\x06labels\x12\x14\n" +
@@ -387,7 +395,8 @@ const file_forgeyard_concurrency_v1_device_proto_rawDesc = "" +
 	"\vrecent_jobs\x18\v \x01(\x05R\n" +
 	"recentJobs\x12,\n" +
 	"\x12recent_failed_jobs\x18\f \x01(\x05R\x10recentFailedJobs\x12#\n" +
-	"\rmissing_ports\x18\r \x03(\tR\fmissingPorts\x1a9\n" +
+	"\rmissing_ports\x18\r \x03(\tR\fmissingPorts\x12\x16\n" +
+	"\x06status\x18\x0e \x01(\tR\x06status\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"p\n" +

@@ -164,7 +164,12 @@ type ListedScope struct {
 	Shared        bool                   `protobuf:"varint,1000,opt,name=shared,proto3" json:"shared,omitempty"` // True if it is held in shared mode.
 	Keeps         []*Summary             `protobuf:"bytes,1001,rep,name=keeps,proto3" json:"keeps,omitempty"`    // The keeps among its holders, each with who has made it and until when.
 	// What else closes it, beside state: blocked, quarantined, frozen, drained or reserved.
-	OtherStates   []string `protobuf:"bytes,1002,rep,name=other_states,json=otherStates,proto3" json:"other_states,omitempty"`
+	OtherStates []string `protobuf:"bytes,1002,rep,name=other_states,json=otherStates,proto3" json:"other_states,omitempty"`
+	// The word that all views have for the scope. The first that applies counts: other-site, quarantined, drained,
+	// frozen, resetting, blocked, reserved, held, unreachable, kept or free.
+	Status        string `protobuf:"bytes,1003,opt,name=status,proto3" json:"status,omitempty"`
+	LastSuccess   *Lease `protobuf:"bytes,1004,opt,name=last_success,json=lastSuccess,proto3,oneof" json:"last_success,omitempty"` // The last lease that has succeeded with an ordinal or an operation.
+	RanSince      *Lease `protobuf:"bytes,1005,opt,name=ran_since,json=ranSince,proto3,oneof" json:"ran_since,omitempty"`          // The last ordinary job that has ended since last_success, with its result.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -255,6 +260,27 @@ func (x *ListedScope) GetOtherStates() []string {
 	return nil
 }
 
+func (x *ListedScope) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
+}
+
+func (x *ListedScope) GetLastSuccess() *Lease {
+	if x != nil {
+		return x.LastSuccess
+	}
+	return nil
+}
+
+func (x *ListedScope) GetRanSince() *Lease {
+	if x != nil {
+		return x.RanSince
+	}
+	return nil
+}
+
 var File_forgeyard_concurrency_v1_scopelist_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
@@ -270,7 +296,7 @@ const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
 	"\x12ListScopesResponse\x12=\n" +
 	"\x06scopes\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ListedScopeR\x06scopes\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\xca\x02\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\x90\x04\n" +
 	"\vListedScope\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12:\n" +
@@ -279,7 +305,13 @@ const file_forgeyard_concurrency_v1_scopelist_proto_rawDesc = "" +
 	"\x0flast_granted_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rlastGrantedAt\x12\x17\n" +
 	"\x06shared\x18\xe8\a \x01(\bR\x06shared\x128\n" +
 	"\x05keeps\x18\xe9\a \x03(\v2!.forgeyard.concurrency.v1.SummaryR\x05keeps\x12\"\n" +
-	"\fother_states\x18\xea\a \x03(\tR\votherStates2w\n" +
+	"\fother_states\x18\xea\a \x03(\tR\votherStates\x12\x17\n" +
+	"\x06status\x18\xeb\a \x01(\tR\x06status\x12H\n" +
+	"\flast_success\x18\xec\a \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseH\x00R\vlastSuccess\x88\x01\x01\x12B\n" +
+	"\tran_since\x18\xed\a \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseH\x01R\branSince\x88\x01\x01B\x0f\n" +
+	"\r_last_successB\f\n" +
+	"\n" +
+	"_ran_since2w\n" +
 	"\fScopeService\x12g\n" +
 	"\n" +
 	"ListScopes\x12+.forgeyard.concurrency.v1.ListScopesRequest\x1a,.forgeyard.concurrency.v1.ListScopesResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
@@ -304,19 +336,22 @@ var file_forgeyard_concurrency_v1_scopelist_proto_goTypes = []any{
 	(*Holder)(nil),                // 3: forgeyard.concurrency.v1.Holder
 	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
 	(*Summary)(nil),               // 5: forgeyard.concurrency.v1.Summary
+	(*Lease)(nil),                 // 6: forgeyard.concurrency.v1.Lease
 }
 var file_forgeyard_concurrency_v1_scopelist_proto_depIdxs = []int32{
 	2, // 0: forgeyard.concurrency.v1.ListScopesResponse.scopes:type_name -> forgeyard.concurrency.v1.ListedScope
 	3, // 1: forgeyard.concurrency.v1.ListedScope.holders:type_name -> forgeyard.concurrency.v1.Holder
 	4, // 2: forgeyard.concurrency.v1.ListedScope.last_granted_at:type_name -> google.protobuf.Timestamp
 	5, // 3: forgeyard.concurrency.v1.ListedScope.keeps:type_name -> forgeyard.concurrency.v1.Summary
-	0, // 4: forgeyard.concurrency.v1.ScopeService.ListScopes:input_type -> forgeyard.concurrency.v1.ListScopesRequest
-	1, // 5: forgeyard.concurrency.v1.ScopeService.ListScopes:output_type -> forgeyard.concurrency.v1.ListScopesResponse
-	5, // [5:6] is the sub-list for method output_type
-	4, // [4:5] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	6, // 4: forgeyard.concurrency.v1.ListedScope.last_success:type_name -> forgeyard.concurrency.v1.Lease
+	6, // 5: forgeyard.concurrency.v1.ListedScope.ran_since:type_name -> forgeyard.concurrency.v1.Lease
+	0, // 6: forgeyard.concurrency.v1.ScopeService.ListScopes:input_type -> forgeyard.concurrency.v1.ListScopesRequest
+	1, // 7: forgeyard.concurrency.v1.ScopeService.ListScopes:output_type -> forgeyard.concurrency.v1.ListScopesResponse
+	7, // [7:8] is the sub-list for method output_type
+	6, // [6:7] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_scopelist_proto_init() }
@@ -325,6 +360,7 @@ func file_forgeyard_concurrency_v1_scopelist_proto_init() {
 		return
 	}
 	file_forgeyard_concurrency_v1_lease_proto_init()
+	file_forgeyard_concurrency_v1_scopelist_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
