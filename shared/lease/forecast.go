@@ -41,11 +41,6 @@ func (f Facts) ForecastEnd(p Policy, l Lease, s Session) time.Time {
 	return end
 }
 
-// ForecastLeasesEnd is ForecastEnd for the lease of a job of s, without a limit or a lock delay of its own.
-func (f Facts) ForecastLeasesEnd(s Session) time.Time {
-	return f.ForecastEnd(Policy{}, Lease{Session: s.ID, State: Live, Purpose: Work}, s)
-}
-
 // PlannedEnd returns when l ends although its node renews it: when the node plans to release it, or at its
 // limit if that is earlier. It is zero if there is neither, and for a lease that drains or has ended.
 func (l Lease) PlannedEnd() time.Time {

@@ -57,8 +57,8 @@ type Usual struct {
 }
 
 // UsualDuration is computed from the latest leases of a scope, the newest first. It counts only work that its
-// holder has released, because every other end says nothing about how long the work takes. Shared and ordinary
-// leases are different work, so it counts only those with the mode of the newest.
+// holder has released, and that was neither cancelled nor has failed. Every other end says nothing about how long
+// the work takes. Shared and ordinary leases are different work, so it counts only those with the mode of the newest.
 func UsualDuration(latest []lease.Lease) Usual {
 	var spans []time.Duration
 	for _, l := range latest {
@@ -77,7 +77,8 @@ func UsualDuration(latest []lease.Lease) Usual {
 func isReleasedWork(l lease.Lease) bool {
 	isWork := l.Purpose == lease.Work && !l.IsDelegation()
 	wasReleased := l.EndReason == lease.Released || l.EndReason == lease.HandedOff
-	return isWork && l.State == lease.Ended && wasReleased
+	wasCutShort := l.JobResult().Status == lease.JobFailed || l.JobResult().Interruption == lease.JobCancelled
+	return isWork && l.State == lease.Ended && wasReleased && !wasCutShort
 }
 
 // Known reports whether enough leases were released to say anything.

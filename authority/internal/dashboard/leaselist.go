@@ -230,11 +230,14 @@ func toEndedExportRow(l lease.Lease) []any {
 // appendLastCells adds the ordinal and the operation of l, which can be empty, and its epoch as text. A spreadsheet
 // rounds a number to 15 digits.
 func appendLastCells(row []any, l lease.Lease) []any {
-	ordinal := ""
-	if l.Ordinal != 0 {
-		ordinal = strconv.FormatUint(l.Ordinal, 10)
+	return append(row, formatOrdinalCell(l), string(l.Operation()), "epoch "+l.Epoch.String())
+}
+
+func formatOrdinalCell(l lease.Lease) string {
+	if l.Ordinal == 0 {
+		return ""
 	}
-	return append(row, ordinal, string(l.Operation()), "epoch "+l.Epoch.String())
+	return strconv.FormatUint(l.Ordinal, 10)
 }
 
 // formatJobCells returns the five cells that describe the job. A number that is unknown stays empty, so that

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -263,6 +264,7 @@ type cause struct {
 	Cause   nodehealth.Cause
 	Times   int
 	Longest time.Duration
+	Last    time.Time
 }
 
 // Causes returns why the node was uncertain, the most frequent cause first.
@@ -272,7 +274,9 @@ func (n nodeData) Causes() (out []cause) {
 		if at < 0 {
 			at, out = len(out), append(out, cause{Cause: p.Cause})
 		}
-		out[at].Times, out[at].Longest = out[at].Times+1, max(out[at].Longest, p.Lasted)
+		out[at].Times++
+		out[at].Longest = max(out[at].Longest, p.Lasted)
+		out[at].Last = clock.PickLater(out[at].Last, p.Start)
 	}
 	slices.SortStableFunc(out, func(a, b cause) int { return cmp.Compare(b.Times, a.Times) })
 	return out

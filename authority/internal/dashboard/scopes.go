@@ -69,7 +69,10 @@ func (d *Dashboard) exportScopes(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	e := export{Name: "scopes", Columns: []string{"scope", "state", "holders", "waiting", "last_granted_at", "shared", "other_states", "status"}}
+	e := export{Name: "scopes", Columns: []string{
+		"scope", "state", "holders", "waiting", "last_granted_at", "shared", "other_states",
+		"last_success", "last_success_ordinal", "last_success_operation", "last_success_at", "ran_since", "ran_since_result", "status",
+	}}
 	return r.streamExport(e, func(ctx context.Context) (rows [][]any, _ error) {
 		scopes, err := all.Next(ctx)
 		for _, s := range scopes {
@@ -92,7 +95,19 @@ func toScopeExportRow(s operator.ListedScope) []any {
 	for _, state := range s.OtherStates {
 		otherStates = append(otherStates, string(state))
 	}
-	return []any{s.Scope.String(), string(s.State), holders, s.Waiting, lastGranted, s.IsShared, otherStates, string(s.State)}
+	row := []any{s.Scope.String(), string(s.State), holders, s.Waiting, lastGranted, s.IsShared, otherStates}
+	return slices.Concat(row, toLastWorkCells(s.LastWork), []any{string(s.State)})
+}
+
+func toLastWorkCells(w operator.LastWork) []any {
+	success := []any{"", "", "", ""}
+	if l := w.LastSuccess; l != nil {
+		success = []any{l.Holder.String(), formatOrdinalCell(*l), string(l.Operation()), l.EndedAt.UTC().Format(time.RFC3339)}
+	}
+	if l := w.RanSince; l != nil {
+		return append(success, l.Holder.String(), l.JobResult().String())
+	}
+	return append(success, "", "")
 }
 
 // How many rows of each kind the page of a scope shows.
@@ -112,7 +127,8 @@ type scopeData struct {
 	Calls   operator.Calls // of the only holder, or of the last one if its command was killed
 	Window  picture.Window
 
-	Reopening operator.Preview // of a closed scope that the user may reopen
+	Live      operator.LastWork // only on the page of the scope
+	Reopening operator.Preview  // of a closed scope that the user may reopen
 
 	r *request
 }
@@ -178,6 +194,9 @@ func (d *Dashboard) showPresentScope(r *request) (view, error) {
 		return view{Template: "find", Status: http.StatusNotFound, Data: similar}, err
 	}
 	if err != nil {
+		return view{}, err
+	}
+	if s.Live, err = d.Operator.ReadLastWork(r.Context(), r.User, s.Record); err != nil {
 		return view{}, err
 	}
 	if s.Closure != nil {

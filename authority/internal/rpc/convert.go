@@ -128,3 +128,14 @@ func toClosure(c operator.Closure, now time.Time) *pb.Closure {
 	}
 	return out
 }
+
+// ToLastWork converts what is live in a scope. Each result may be nil.
+func ToLastWork(w operator.LastWork, now time.Time) (lastSuccess, ranSince *pb.Lease) {
+	if w.LastSuccess != nil {
+		lastSuccess = wire.ToLease(*w.LastSuccess, now)
+	}
+	if w.RanSince != nil {
+		ranSince = wire.ToLease(*w.RanSince, now)
+	}
+	return lastSuccess, ranSince
+}

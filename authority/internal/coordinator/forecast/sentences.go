@@ -51,13 +51,6 @@ func (s Scope) WithoutDistantPlans() Scope {
 	return s
 }
 
-// ListStopsInForce returns Frozen and Drained, each if the scope is that now.
-func (s Scope) ListStopsInForce() []Kind {
-	return slices.DeleteFunc([]Kind{Frozen, Drained}, func(kind Kind) bool {
-		return !slices.ContainsFunc(s.Obstacles, func(o Obstacle) bool { return o.Kind == kind && !o.isPlanned() })
-	})
-}
-
 // DescribeObstacles says what is in the way of the job beside other jobs.
 func (j Job) DescribeObstacles() []Sentence { return describeObstacles(j.Obstacles) }
 
@@ -188,10 +181,27 @@ func (j Job) DescribeOutcome() []Sentence {
 	case Unknown:
 	}
 	out := []Sentence{{Before: "The start of the job is not known" + j.describeUnknownCause() + "."}}
+	if limit := j.findHoldersLimit(); !limit.IsZero() {
+		out = append(out, Sentence{"The present holder's lease ends at ", limit, " at the latest."})
+	}
 	if !j.RejectsAt.IsZero() {
 		out = append(out, Sentence{"If it still waits at ", j.RejectsAt, ", it is rejected, unless it has --patient."})
 	}
 	return append(out, Sentence{"Its wait ends at ", waitEnd, "."})
+}
+
+// findHoldersLimit returns when the last running job has to end. It is zero if one of them has no such time.
+func (j Job) findHoldersLimit() (limit time.Time) {
+	for _, o := range j.Obstacles {
+		if !o.isRunningJob() {
+			continue
+		}
+		if o.Lease.MaxUntil.IsZero() {
+			return time.Time{}
+		}
+		limit = clock.PickLater(limit, o.Lease.MaxUntil)
+	}
+	return limit
 }
 
 func (j Job) describeUnknownCause() string {

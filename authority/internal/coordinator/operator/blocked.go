@@ -279,8 +279,14 @@ func isUnderAny(e lease.Evidence, leases []lease.Lease) bool {
 // judgeScopes takes facts with Record, Unsettled, Calls and Silent, and reads the rest.
 func (c *Coordinator) judgeScopes(ctx context.Context, all []ClosureFacts) ([]Closure, error) {
 	scopes := make([]scope.Scope, len(all))
+	records := make([]lease.Record, len(all))
 	for i, f := range all {
 		scopes[i] = f.Record.Scope
+		records[i] = f.Record
+	}
+	sites, err := c.readSiteStates(ctx, records)
+	if err != nil {
+		return nil, err
 	}
 	latest, err := c.cfg.Store.LastLeases(ctx, scopes, closureLeases)
 	if err != nil {
@@ -304,10 +310,7 @@ func (c *Coordinator) judgeScopes(ctx context.Context, all []ClosureFacts) ([]Cl
 		if err := c.addOlderHolders(ctx, &f); err != nil {
 			return nil, err
 		}
-		f.Site, err = c.readSiteState(ctx, f.Record)
-		if err != nil {
-			return nil, err
-		}
+		f.Site = sites[f.Record.Scope]
 		out[i] = f.Judge()
 	}
 	return out, nil

@@ -51,11 +51,11 @@ func (d *deviceFacts) describeSilentResetNodes() string {
 }
 
 // addDeviceFacts completes those of the scopes that the inventory lists.
-func (c *Coordinator) addDeviceFacts(ctx context.Context, set *ScopeSet, scopes []scope.Scope) error {
+func (c *Coordinator) addDeviceFacts(ctx context.Context, set *ScopeSet, q scopeQuery) error {
 	inv := c.core.Inventory()
 	set.devices = map[scope.Scope]*deviceFacts{}
 	byQueue := map[scope.Scope][]*deviceFacts{}
-	for _, s := range scopes {
+	for _, s := range q.scopes {
 		if entry := inv.Find(s); entry != nil {
 			queue := inv.QueueOf(entry)
 			set.devices[s] = &deviceFacts{entry: entry, queue: queue}
@@ -67,14 +67,17 @@ func (c *Coordinator) addDeviceFacts(ctx context.Context, set *ScopeSet, scopes 
 			return fmt.Errorf("read the devices of %s: %w", queue.Tenant(), err)
 		}
 	}
-	return c.addSilentNodes(ctx, set)
+	return c.addSilentNodes(ctx, set, q)
 }
 
-func (c *Coordinator) addSilentNodes(ctx context.Context, set *ScopeSet) error {
+func (c *Coordinator) addSilentNodes(ctx context.Context, set *ScopeSet, q scopeQuery) (err error) {
 	if len(set.devices) == 0 {
 		return nil
 	}
-	sessions, err := c.cfg.Store.Sessions(ctx)
+	sessions := set.Rows.Sessions
+	if q.isOfOneScope() || sessions == nil { // the set has only those of holders
+		sessions, err = c.cfg.Store.Sessions(ctx)
+	}
 	nodes := newLiveNodes(c.Facts(), sessions)
 	for s, d := range set.devices {
 		d.silentNodes = nodes.keepIfAllSilent(s.Tenant(), d.entry.Nodes)

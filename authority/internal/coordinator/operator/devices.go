@@ -137,7 +137,7 @@ func (c *Coordinator) ReadStoredDevice(ctx context.Context, s scope.Scope) (*Dev
 	if entry == nil {
 		return nil, nil
 	}
-	set, err := c.readScopeForForecast(ctx, s, coordinator.MostAhead)
+	set, err := c.readScopes(ctx, queryOneScope(s, coordinator.MostAhead))
 	if err != nil {
 		return nil, err
 	}

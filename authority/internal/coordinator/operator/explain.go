@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/domain"
 	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 const (
@@ -27,6 +28,7 @@ const (
 // Explanation is the Situation of a scope, with advice for the operator (FC-85).
 type Explanation struct {
 	Situation
+	LastWork
 	// State is one of the derived states, such as StateOwned, or else the stored state of a closed scope.
 	State string
 	// Manual is true if a data loss has closed the scope, and only an operator can open it.
@@ -53,11 +55,9 @@ type Explanation struct {
 	// First is the waiting request that is served before any new one, or nil.
 	First *coordinator.QueuedRequest
 	// Recent has the leases that have ended last, the newest first.
-	Recent []lease.Lease
-	// LastSuccess is the last lease that has succeeded with an ordinal or an operation, or nil.
-	LastSuccess *lease.Lease
-	Audit       []lease.Audit
-	PolicyFrom  string
+	Recent     []lease.Lease
+	Audit      []lease.Audit
+	PolicyFrom string
 	// Cleaners names the connected nodes that have a reset hook for the scope, if its policy wants one.
 	Cleaners []string
 	// HookNodes names all nodes that have declared such a hook, to any replica.
@@ -95,6 +95,9 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Operator, text strin
 		x.PolicyFrom += "; but the reset hook runs first after an ordinary job"
 	}
 	if x.Site, err = c.readSiteState(ctx, x.Record); err != nil {
+		return Explanation{}, err
+	}
+	if x.LastWork, err = c.ReadLastWork(ctx, p, x.Record); err != nil {
 		return Explanation{}, err
 	}
 	if err := errors.Join(c.explainHistory(ctx, &x), c.explainFinishedSteps(ctx, &x)); err != nil {
@@ -174,9 +177,6 @@ func (c *Coordinator) explainHistory(ctx context.Context, x *Explanation) error 
 	if err != nil {
 		return err
 	}
-	if x.LastSuccess, err = c.findLastSuccess(ctx, x.Record, past); err != nil {
-		return err
-	}
 	slices.SortFunc(past, func(a, b lease.Lease) int { return b.EndedAt.Compare(a.EndedAt) })
 	x.Recent = past[:min(len(past), recentLeases)]
 	x.Audit, err = c.cfg.Store.Audit(ctx, x.Scope.String(), recentAudit)
@@ -196,27 +196,51 @@ type SiteState struct {
 // isWorthReporting reports whether there is something to report even of a scope that was never used here.
 func (s SiteState) isWorthReporting() bool { return s.Unseen || s.Waits != "" || s.Handover != "" }
 
-// readSiteState takes a record of Core.Scope. It reads the store only for a scope of a domain that
-// has not been opened since its takeover.
+// readSiteState takes a record of Core.Scope.
 func (c *Coordinator) readSiteState(ctx context.Context, rec lease.Record) (SiteState, error) {
-	f := c.core.Facts(c.StoreNow())
+	states, err := c.readSiteStates(ctx, []lease.Record{rec})
+	return states[rec.Scope], err
+}
+
+// readSiteStates reads the store only for scopes of a domain that has not been opened since its takeover.
+func (c *Coordinator) readSiteStates(ctx context.Context, records []lease.Record) (map[scope.Scope]SiteState, error) {
+	f := c.Facts()
+	states := map[scope.Scope]SiteState{}
+	var unseen []scope.Scope
+	for _, rec := range records {
+		s := deriveSiteState(f, c.cfg.Policies.Find(rec.Scope).Policy, rec)
+		states[rec.Scope] = s
+		if s.Unseen {
+			unseen = append(unseen, rec.Scope)
+		}
+	}
+	if len(unseen) == 0 {
+		return states, nil
+	}
+	stored, err := c.cfg.Store.RecordsOf(ctx, unseen)
+	for _, rec := range stored {
+		s := states[rec.Scope]
+		s.Unseen = !isClosed(rec) // else its row has a cause of its own
+		states[rec.Scope] = s
+	}
+	return states, err
+}
+
+// deriveSiteState assumes that the stored record is open.
+func deriveSiteState(f lease.Facts, p lease.Policy, rec lease.Record) SiteState {
 	d := f.Domains.Of(rec.Scope.String())
 	if d == nil {
-		return SiteState{}, nil
+		return SiteState{}
 	}
 	s := SiteState{Domain: d.Pattern, MovedAt: d.Last.At}
 	if other := f.CheckOwnedHere(rec.Scope); other != nil {
 		s.Elsewhere = other.Detail
-		return s, nil
+		return s
 	}
-	s.Waits, s.Handover = f.Domains.Waits(*d), d.Handover.To
-	seen := f.EffectiveRecord(c.cfg.Policies.Find(rec.Scope).Policy, lease.Record{Scope: rec.Scope, Epoch: rec.Epoch, State: lease.Open})
-	if seen.State == lease.Open {
-		return s, nil
-	}
-	stored, err := c.cfg.Store.Scope(ctx, rec.Scope)
-	s.Unseen = stored.Record.State == lease.Open || stored.Record.State == "" // else its row has a cause of its own
-	return s, err
+	s.Waits = f.Domains.Waits(*d)
+	s.Handover = d.Handover.To
+	s.Unseen = f.EffectiveRecord(p, lease.Record{Scope: rec.Scope, Epoch: rec.Epoch, State: lease.Open}).State != lease.Open
+	return s
 }
 
 // adviseSiteState says why the site grants nothing in the domain of the scope.

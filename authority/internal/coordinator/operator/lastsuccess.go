@@ -4,21 +4,23 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/forgeyard/concurrency/authority/internal/auth/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// lastWork says what is live in a scope.
-type lastWork struct {
-	// Success is the last lease that has succeeded with an ordinal or an operation. It is nil if that is unknown.
-	Success *lease.Lease
-	// RanSince is the last ordinary job that was granted after Success and has ended, or nil.
+// LastWork says what is live in a scope.
+type LastWork struct {
+	// LastSuccess is the last lease that has succeeded with an ordinal or an operation. It is nil if that is unknown.
+	LastSuccess *lease.Lease
+	// RanSince is the last ordinary job that was granted after LastSuccess and has ended, or nil.
 	RanSince *lease.Lease
 }
 
-// loadLastWork reads the scopes of these records in one query. A scope without a known success has the zero value.
-func (c *Coordinator) loadLastWork(ctx context.Context, records []lease.Record) (map[scope.Scope]lastWork, error) {
+// loadLastWork reads the scopes of these records in one query, as v shows them. A scope without a known success has the zero value.
+func (c *Coordinator) loadLastWork(ctx context.Context, v View, records ...lease.Record) (map[scope.Scope]LastWork, error) {
 	scopes := make([]scope.Scope, len(records))
 	for i, rec := range records {
 		scopes[i] = rec.Scope
@@ -27,29 +29,45 @@ func (c *Coordinator) loadLastWork(ctx context.Context, records []lease.Record) 
 	if err != nil {
 		return nil, fmt.Errorf("find the last success: %w", err)
 	}
-	work := make(map[scope.Scope]lastWork, len(records))
+	work := make(map[scope.Scope]LastWork, len(records))
 	for _, rec := range records {
+		for i, l := range jobs[rec.Scope] {
+			jobs[rec.Scope][i] = v.Lease(l)
+		}
 		work[rec.Scope] = selectLastWork(rec, jobs[rec.Scope])
 	}
 	return work, nil
 }
 
-func (c *Coordinator) findLastSuccess(ctx context.Context, rec lease.Record, _ []lease.Lease) (*lease.Lease, error) {
-	work, err := c.loadLastWork(ctx, []lease.Record{rec})
-	return work[rec.Scope].Success, err
+// ReadLastWork returns what is live in a scope that the user reads.
+func (c *Coordinator) ReadLastWork(ctx context.Context, p access.Operator, rec lease.Record) (LastWork, error) {
+	work, err := c.loadLastWork(ctx, ViewOf(p), rec)
+	return work[rec.Scope], err
+}
+
+// SummarizeForNode returns the status of a scope of the node's tenants, and what is live there.
+func (c *Coordinator) SummarizeForNode(ctx context.Context, node string, tenants []string, s scope.Scope) (ScopeStatus, LastWork, error) {
+	set, err := c.readScopes(ctx, queryOneScope(s, coordinator.MostAhead))
+	if err != nil {
+		return "", LastWork{}, err
+	}
+	f := set.Of(s)
+	status, _ := f.DeriveStatus()
+	work, err := c.ReadLastWork(ctx, nodeAsReader(node, tenants), f.Record)
+	return status, work, err
 }
 
 // selectLastWork takes the result of store.Summaries.LastJobs.
-func selectLastWork(rec lease.Record, jobs []lease.Lease) lastWork {
+func selectLastWork(rec lease.Record, jobs []lease.Lease) LastWork {
 	success := findLease(jobs, lease.Lease.IsNamedSuccess)
 	if knowsLaterSuccess(rec, success) {
 		success = findLease(jobs, func(l lease.Lease) bool { return isLateSuccess(rec, l) })
 	}
 	if success == nil {
-		return lastWork{}
+		return LastWork{}
 	}
 	ranSince := findLease(jobs, func(l lease.Lease) bool { return l.Epoch > success.Epoch && store.IsEndedJob(l) })
-	return lastWork{Success: success, RanSince: ranSince}
+	return LastWork{LastSuccess: success, RanSince: ranSince}
 }
 
 // findLease returns the first lease that has ended and matches, or nil.
@@ -80,16 +98,8 @@ func isLateSuccess(rec lease.Record, l lease.Lease) bool {
 
 // adviseLastSuccess says what is live, and who has put it there. After a rollback that is not the highest ordinal.
 func adviseLastSuccess(x Explanation) []string {
-	l := x.LastSuccess
-	if l == nil && x.Record.Ordinal != 0 {
+	if x.LastSuccess == nil && x.Record.Ordinal != 0 {
 		return []string{"The last success is unknown: its lease is too old, was lost with the data, or is at another site."}
 	}
-	if l == nil {
-		return nil
-	}
-	text := fmt.Sprintf("The last success with an ordinal or an operation was %s (%s), at %s", l.Holder, l.DescribeWork(), formatTime(l.EndedAt))
-	if origin := l.Origin.String(); origin != "" {
-		return []string{text + "; its job: " + origin} // no full stop, which would become a part of the link
-	}
-	return []string{text + "."}
+	return lease.DescribeLastWork(x.LastSuccess, x.RanSince)
 }

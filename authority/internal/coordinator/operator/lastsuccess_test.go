@@ -39,15 +39,15 @@ func TestSelectLastWork_NamesTheJobAfterAKnownSuccess(t *testing.T) {
 	for name, tc := range map[string]struct {
 		rec  lease.Record
 		jobs []lease.Lease
-		want lastWork
+		want LastWork
 	}{
-		"no success":               {lease.Record{}, []lease.Lease{*failed}, lastWork{}},
-		"a job before the success": {lease.Record{Ordinal: 41, OrdinalEpoch: 2}, []lease.Lease{*success, *earlier}, lastWork{Success: success}},
-		"a job after the success":  {lease.Record{Ordinal: 41, OrdinalEpoch: 2}, []lease.Lease{*failed, *success}, lastWork{success, failed}},
-		"a late success":           {lease.Record{Ordinal: 42, OrdinalEpoch: 3}, []lease.Lease{*late, *success}, lastWork{Success: late}},
-		"a job after a late one":   {lease.Record{Ordinal: 42, OrdinalEpoch: 3}, []lease.Lease{*failed, *late, *success}, lastWork{late, failed}},
-		"a lost success":           {lease.Record{Ordinal: 42, OrdinalEpoch: 3}, []lease.Lease{*failed, *success}, lastWork{}},
-		"a guessed epoch":          {lease.Record{Ordinal: 42, OrdinalEpoch: 4}, []lease.Lease{*failed, *success}, lastWork{}},
+		"no success":               {lease.Record{}, []lease.Lease{*failed}, LastWork{}},
+		"a job before the success": {lease.Record{Ordinal: 41, OrdinalEpoch: 2}, []lease.Lease{*success, *earlier}, LastWork{LastSuccess: success}},
+		"a job after the success":  {lease.Record{Ordinal: 41, OrdinalEpoch: 2}, []lease.Lease{*failed, *success}, LastWork{success, failed}},
+		"a late success":           {lease.Record{Ordinal: 42, OrdinalEpoch: 3}, []lease.Lease{*late, *success}, LastWork{LastSuccess: late}},
+		"a job after a late one":   {lease.Record{Ordinal: 42, OrdinalEpoch: 3}, []lease.Lease{*failed, *late, *success}, LastWork{late, failed}},
+		"a lost success":           {lease.Record{Ordinal: 42, OrdinalEpoch: 3}, []lease.Lease{*failed, *success}, LastWork{}},
+		"a guessed epoch":          {lease.Record{Ordinal: 42, OrdinalEpoch: 4}, []lease.Lease{*failed, *success}, LastWork{}},
 	} {
 		t.Run(name, func(t *testing.T) { require.Equal(t, tc.want, selectLastWork(tc.rec, tc.jobs)) })
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/relay"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
 )
@@ -49,6 +50,9 @@ func (c *Coordinator) FleetPage(ctx context.Context, p access.Operator, q NodeQu
 	if err != nil {
 		return none, err
 	}
+	if err := c.addLeaseEnds(ctx, p, rows); err != nil {
+		return none, err
+	}
 	search := store.ParseSearch(q.Search)
 	byKey := make(map[nodeKey]NodeRow, len(rows))
 	for _, n := range rows {
@@ -63,6 +67,28 @@ func (c *Coordinator) FleetPage(ctx context.Context, p access.Operator, q NodeQu
 	keys, err := page.Slice(page.Named("nodes", q.Search), q.Page.Within(0, coordinator.MaxRows), slices.Collect(maps.Keys(byKey)),
 		func(k nodeKey) nodeKey { return k }, nodeKey.compare)
 	return page.Map(keys, func(k nodeKey) NodeRow { return byKey[k] }), err
+}
+
+// addLeaseEnds sets LeasesEndAt. It reads only the leases of devices, whose reset waits for longer. For all others
+// it takes the end of a job without a limit or a lock delay of its own.
+func (c *Coordinator) addLeaseEnds(ctx context.Context, p access.Operator, rows []NodeRow) error {
+	rules := c.Facts()
+	bySession := make(map[string]*NodeRow, len(rows))
+	for i, n := range rows {
+		if n.Session.ID != "" {
+			job := lease.Lease{Session: n.Session.ID, State: lease.Live, Purpose: lease.Work}
+			rows[i].LeasesEndAt = rules.ForecastEnd(lease.Policy{}, job, n.Session)
+			bySession[n.Session.ID] = &rows[i]
+		}
+	}
+	held, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scopes: Readable(p).And(allDevices)})
+	for _, l := range held {
+		if n := bySession[l.Session]; n != nil {
+			end := rules.ForecastEnd(c.cfg.Policies.Find(l.Scope).Policy, l, n.Session)
+			n.LeasesEndAt = clock.PickLater(n.LeasesEndAt, end)
+		}
+	}
+	return err
 }
 
 // Fleet lists the nodes by name: those with a session, and those that connected before or
@@ -95,7 +121,7 @@ type NodeRow struct {
 	Leases    int
 	Version   lease.SetVersion
 
-	LeasesEndAt time.Time // if it does not renew again; zero: it has no session
+	LeasesEndAt time.Time // if it does not renew again; zero: it has no session. Only FleetPage sets it
 
 	storeHistory storehealth.History
 }
@@ -146,7 +172,6 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Operator) (presen
 		inSession[key] = true
 		if len(tenants) > 0 {
 			row := NodeRow{Name: s.Node, Stored: of[key], Session: s, Tenants: tenants, Alive: f.AppearsAlive(s), ExpiresIn: f.Remaining(s), Version: s.Version(f.Generation)}
-			row.LeasesEndAt = f.ForecastLeasesEnd(s)
 			row.storeHistory = storeHistory
 			row.Connected, row.Via = c.connectedReplica(row)
 			present = append(present, row)

@@ -249,9 +249,6 @@ func (v View) redactExplanation(x *Explanation) {
 	if x.Closure != nil {
 		*x.Closure = v.redactClosure(*x.Closure)
 	}
-	if x.LastSuccess != nil {
-		*x.LastSuccess = v.Lease(*x.LastSuccess)
-	}
 	for i, l := range x.Recent {
 		x.Recent[i] = v.Lease(l)
 	}

@@ -48,7 +48,9 @@ func (c *Coordinator) ScopeForecast(ctx context.Context, p access.Operator, s sc
 }
 
 func (c *Coordinator) readForecast(ctx context.Context, s scope.Scope, maxWaiters int) (forecast.Scope, error) {
-	set, err := c.readScopeForForecast(ctx, s, maxWaiters)
+	q := queryOneScope(s, maxWaiters)
+	q.isForecastOnly = true
+	set, err := c.readScopeForForecast(ctx, q)
 	if err != nil {
 		return forecast.Scope{}, err
 	}

@@ -34,6 +34,7 @@ type ListedScope struct {
 	Keeps       []*lease.Summary // of those holders that are keeps
 	Waiting     int
 	LastGranted time.Time // zero: before the retention
+	LastWork
 }
 
 // Scopes returns a page of the scopes that were ever granted and that the user reads, by name. pattern may
@@ -47,7 +48,7 @@ func (c *Coordinator) Scopes(ctx context.Context, p access.Operator, pattern str
 	if err != nil {
 		return none, err
 	}
-	rows, err := c.describeScopes(ctx, of, names.Rows)
+	rows, err := c.describeScopes(ctx, ViewOf(p), of, names.Rows)
 	return page.Of[ListedScope]{Rows: rows, Next: names.Next, Total: names.Total, MoreThanTotal: names.MoreThanTotal}, err
 }
 
@@ -55,6 +56,7 @@ func (c *Coordinator) Scopes(ctx context.Context, p access.Operator, pattern str
 // once and keeps them. It holds no transaction between two calls.
 type ScopeExport struct {
 	c     *Coordinator
+	view  View
 	of    store.Selection
 	names []string // that Next has not returned yet
 }
@@ -66,14 +68,14 @@ func (c *Coordinator) NewScopeExport(ctx context.Context, p access.Operator, pat
 		return nil, err
 	}
 	names, _, err := c.cfg.Store.ScopeNames(ctx, of, "", "", noLimit)
-	return &ScopeExport{c: c, of: of, names: names}, err
+	return &ScopeExport{c: c, view: ViewOf(p), of: of, names: names}, err
 }
 
 // Next returns the next rows in their present state, or none at the end.
 func (e *ScopeExport) Next(ctx context.Context) ([]ListedScope, error) {
 	names := e.names[:min(len(e.names), coordinator.MaxRows)]
 	e.names = e.names[len(names):]
-	return e.c.describeScopes(ctx, e.of, names)
+	return e.c.describeScopes(ctx, e.view, e.of, names)
 }
 
 // selectReadableScopes returns the scopes that the user reads, of a scope or a pattern. A pattern that begins
@@ -132,7 +134,7 @@ func parseStoredScopes(names []string) ([]scope.Scope, error) {
 }
 
 // describeScopes returns the rows of the scopes with these names. of selects at least them.
-func (c *Coordinator) describeScopes(ctx context.Context, of store.Selection, names []string) ([]ListedScope, error) {
+func (c *Coordinator) describeScopes(ctx context.Context, view View, of store.Selection, names []string) ([]ListedScope, error) {
 	scopes, err := parseStoredScopes(names)
 	if err != nil || len(scopes) == 0 {
 		return nil, err
@@ -145,10 +147,15 @@ func (c *Coordinator) describeScopes(ctx context.Context, of store.Selection, na
 	if err := errors.Join(errSet, errLast); err != nil {
 		return nil, fmt.Errorf("read the state of the scopes: %w", err)
 	}
+	work, err := c.loadLastWork(ctx, view, set.Rows.Scopes...)
+	if err != nil {
+		return nil, err
+	}
 	c.addResetsUnderLeases(ctx, set)
 	rows := make([]ListedScope, len(scopes))
 	for i, s := range scopes {
 		rows[i] = toListedScope(set.Of(s))
+		rows[i].LastWork = work[s]
 		if len(last[s]) > 0 {
 			rows[i].LastGranted = last[s][0].AcquiredAt
 		}

@@ -52,6 +52,11 @@ func (set *ScopeSet) Of(s scope.Scope) ScopeFacts {
 	return f
 }
 
+// ForecastEnd returns when a lease of the set ends, if it is not renewed again.
+func (set *ScopeSet) ForecastEnd(l lease.Lease) time.Time {
+	return set.rules.ForecastEnd(set.core.Config().Policies.Find(l.Scope).Policy, l, set.SessionsByID[l.Session])
+}
+
 // scopeQuery says what readScopes reads.
 type scopeQuery struct {
 	scopes     []scope.Scope
@@ -60,7 +65,15 @@ type scopeQuery struct {
 	// isLive adds all scopes that are held, waited for or closed.
 	isLive bool
 	calls  []lease.Evidence // with isLive: all open effects
+	// isForecastOnly leaves out what only the status of a device needs.
+	isForecastOnly bool
 }
+
+func queryOneScope(s scope.Scope, maxWaiters int) scopeQuery {
+	return scopeQuery{scopes: []scope.Scope{s}, of: store.Selection{{s.String()}}, maxWaiters: maxWaiters}
+}
+
+func (q scopeQuery) isOfOneScope() bool { return len(q.scopes) == 1 && !q.isLive }
 
 // readScopes is the loader of all views. It reads what the status of the scopes needs, with a number of queries
 // that does not grow with theirs. It checks no rights, and asks no sidecar.
@@ -69,7 +82,7 @@ func (c *Coordinator) readScopes(ctx context.Context, q scopeQuery) (*ScopeSet, 
 		return &ScopeSet{}, nil
 	}
 	read := c.readRowsOfMany
-	if len(q.scopes) == 1 && !q.isLive {
+	if q.isOfOneScope() {
 		read = c.readRowsOfOne
 	}
 	rows, err := read(ctx, q)
@@ -89,7 +102,10 @@ func (c *Coordinator) readScopes(ctx context.Context, q scopeQuery) (*ScopeSet, 
 	if err := errors.Join(c.addEndedSessions(ctx, set), c.addClosures(ctx, set, q)); err != nil {
 		return nil, err
 	}
-	return set, c.addDeviceFacts(ctx, set, q.scopes)
+	if q.isForecastOnly {
+		return set, nil
+	}
+	return set, c.addDeviceFacts(ctx, set, q)
 }
 
 // readRowsOfOne reads no row of another scope, because each waiting job can ask for it.
@@ -233,9 +249,9 @@ func (c *Coordinator) ReadLatestLeases(ctx context.Context, set *ScopeSet, scope
 
 // readScopeForForecast is readScopes for one scope, with what only its forecast needs. With maxWaiters 0 it reads
 // neither the queue nor the usual duration.
-func (c *Coordinator) readScopeForForecast(ctx context.Context, s scope.Scope, maxWaiters int) (*ScopeSet, error) {
-	one := []scope.Scope{s}
-	set, err := c.readScopes(ctx, scopeQuery{scopes: one, of: store.Selection{{s.String()}}, maxWaiters: maxWaiters})
+func (c *Coordinator) readScopeForForecast(ctx context.Context, q scopeQuery) (*ScopeSet, error) {
+	s := q.scopes[0]
+	set, err := c.readScopes(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -244,8 +260,8 @@ func (c *Coordinator) readScopeForForecast(ctx context.Context, s scope.Scope, m
 			return nil, fmt.Errorf("read the effects of a holder: %w", err)
 		}
 	}
-	if maxWaiters > 0 {
-		set.latest, err = c.ReadLatestLeases(ctx, set, one)
+	if q.maxWaiters > 0 {
+		set.latest, err = c.ReadLatestLeases(ctx, set, q.scopes)
 	}
 	return set, err
 }

@@ -69,7 +69,7 @@ func (c *Coordinator) readSituation(ctx context.Context, p access.Operator, text
 		return s, err
 	}
 	s.Scope = stored.Record.Scope
-	set, err := c.readScopeForForecast(ctx, s.Scope, coordinator.MostAhead)
+	set, err := c.readScopeForForecast(ctx, queryOneScope(s.Scope, coordinator.MostAhead))
 	if err != nil {
 		return s, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/forecast"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -137,6 +138,7 @@ func newBoard(r *records, p access.Operator) *Board {
 	reads := b.view.Reads
 	b.addNodes(r.nodes, p)
 	b.addLeases(rows.Leases)
+	b.addLostScopes(r.expired)
 	b.addWaiters(rows.Waiters)
 	b.addClosedScopes(rows.Scopes)
 	b.addReservations(rows.Reservations, p)
@@ -193,9 +195,10 @@ func (s *Scope) raiseState(state State) {
 	}
 }
 
-// Trouble returns the state of the worst holder, if that needs attention and no status says so. Otherwise it is empty.
-func (s *Scope) Trouble() State {
-	if slices.Contains([]State{Overdue, Uncertain, Flapping, Draining}, s.State) {
+// Detail returns State if that says more than the statuses: what is wrong with a holder, or that a block is timed.
+// Otherwise it is empty.
+func (s *Scope) Detail() State {
+	if slices.Contains([]State{Overdue, Uncertain, Flapping, Draining, Reopening}, s.State) {
 		return s.State
 	}
 	return ""
@@ -249,6 +252,7 @@ func (b *Board) addLeases(all []lease.Lease) {
 		h.Of.raiseState(h.State)
 		if h.Node != nil {
 			h.Node.Held = append(h.Node.Held, h)
+			h.Node.LeasesEndAt = clock.PickLater(h.Node.LeasesEndAt, b.records.scopes.ForecastEnd(*l))
 		}
 		h.Of.Held, b.Leases = append(h.Of.Held, h), append(b.Leases, h)
 	}
@@ -271,13 +275,16 @@ func StateOf(l lease.Lease, n *Node, usual coordinator.Usual, now time.Time) Sta
 		return Uncertain
 	case l.Purpose == lease.Clean:
 		return Cleaning
-	case !l.IsKeep() && !l.IsDelegation() && usual.Overdue(now.Sub(l.AcquiredAt)): // these have their own times
+	case !hasAgreedEnd(l) && !l.IsDelegation() && usual.Overdue(now.Sub(l.AcquiredAt)): // these have their own times
 		return Overdue
 	case condition == nodehealth.Flapping:
 		return Flapping
 	}
 	return Owned
 }
+
+// hasAgreedEnd reports whether l is a keep, or was acquired for a time. A mere limit is no such end.
+func hasAgreedEnd(l lease.Lease) bool { return l.IsKeep() || !l.PlannedEnd().Equal(l.MaxUntil) }
 
 func (b *Board) addWaiters(all []waitqueue.Waiter) {
 	for i := range all {

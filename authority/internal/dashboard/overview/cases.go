@@ -30,7 +30,7 @@ type Kind string
 const (
 	ClosedScopes   Kind = "closed"        // by one event
 	SlowHolders    Kind = "holders"       // are overdue or have been waited for very long
-	UnwellNodes    Kind = "nodes"         // are silent with leases, uncertain or flapping
+	UnwellNodes    Kind = "nodes"         // fell silent with leases, uncertain or flapping
 	FaultyNodes    Kind = "faults"        // renew, but fail their jobs
 	DeadHosts      Kind = "hosts"         // of devices
 	FailingResets  Kind = "resets"        // of devices that are still left to their hooks
@@ -181,7 +181,8 @@ func (b *Board) slowHolderCases() []Case {
 		if !isOpenAndHeld || since.IsZero() {
 			continue
 		}
-		if s.State == Overdue || b.Now.Sub(since) > LongWait {
+		isUnplanned := slices.ContainsFunc(s.Held, func(h *Held) bool { return !hasAgreedEnd(*h.Lease) })
+		if s.State == Overdue || isUnplanned && b.Now.Sub(since) > LongWait {
 			slow = append(slow, s)
 		}
 	}
@@ -200,7 +201,7 @@ func (b *Board) unhealthyNodeCases() []Case {
 	var out []Case
 	for _, state := range []State{Silent, Uncertain, Flapping} {
 		unwell := slices.DeleteFunc(slices.Clone(b.Nodes), func(n *Node) bool {
-			return n.State != state || state != Flapping && len(n.Held) == 0
+			return n.State != state || state != Flapping && len(n.Held) == 0 && !n.hasUnlistedLoss()
 		})
 		for _, group := range splitUnlessMany(unwell) {
 			c := Case{Kind: UnwellNodes, State: state, Nodes: group, Since: b.Now}

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/rules/nodehealth"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 )
 
 // Node is a node with its health and its leases.
@@ -20,6 +23,45 @@ type Node struct {
 	Health  nodehealth.Status
 	Held    []*Held
 	Left    []*Scope // closed scopes that it held last
+	// Lost has the scopes whose leases have expired during its present silence, for up to silentNodeAlarm.
+	Lost []string
+	// LeasesEndAt is when the last of Held ends, if the node does not renew again.
+	LeasesEndAt time.Time
+}
+
+// silentNodeAlarm is how long a node that fell silent with leases is a case, unless it is back.
+const silentNodeAlarm = time.Hour
+
+// maxLostNames is how many of its lost scopes a node names.
+const maxLostNames = 10
+
+func isLatelySilent(h nodehealth.Status) bool {
+	return h.Condition == nodehealth.Silent && h.RenewedAgo < silentNodeAlarm
+}
+
+func (b *Board) addLostScopes(expired []store.AuditLine) {
+	for _, line := range expired {
+		s, err := scope.Parse(line.Scope)
+		if err != nil || !b.view.Reads(s) {
+			continue
+		}
+		n := b.findNodeInTenant(line.Node, s.Tenant())
+		if n != nil && isLatelySilent(n.Health) && b.Now.Sub(line.At) < n.Health.RenewedAgo {
+			n.Lost = append(n.Lost, line.Scope)
+		}
+	}
+}
+
+// hasUnlistedLoss reports whether the node has lost a scope that no case of closed scopes has.
+func (n *Node) hasUnlistedLoss() bool {
+	return slices.ContainsFunc(n.Lost, func(name string) bool {
+		return !slices.ContainsFunc(n.Left, func(s *Scope) bool { return s.Name == name })
+	})
+}
+
+// LostNames lists the first scopes of Lost.
+func (n *Node) LostNames() string {
+	return safetext.JoinFirst(slices.Compact(slices.Sorted(slices.Values(n.Lost))), maxLostNames, ", ")
 }
 
 func (b *Board) addNodes(all []operator.NodeRow, p access.Operator) {

@@ -99,7 +99,14 @@ func ReadEvidence(ctx context.Context, c *nodes.Coordinator, judge *operator.Coo
 	if closure != nil && !closure.Last.Unsettled { // only operators see the history of a scope
 		closure.Last = lease.Lease{}
 	}
-	return rpc.ToEvidence(left, closure, c.StoreNow()), nil
+	status, work, err := judge.SummarizeForNode(ctx, caller.Node, caller.Tenants, left.Record.Scope)
+	if err != nil {
+		return nil, err
+	}
+	out := rpc.ToEvidence(left, closure, c.StoreNow())
+	out.Status = string(status)
+	out.LastSuccess, out.RanSince = rpc.ToLastWork(work, c.StoreNow())
+	return out, nil
 }
 
 // handleBlockedQuery lists what waits for a node's reconcilers, or for its reset hooks.

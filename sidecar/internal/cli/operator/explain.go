@@ -67,10 +67,14 @@ func formatScopeState(r *pb.ExplainScopeResponse) string {
 		return r.GetScope() + " is the queue for any device"
 	case r.GetResetting() && r.GetHolder() == nil:
 		return fmt.Sprintf("%s waits for its reset (epoch %d)", r.GetScope(), r.GetEpoch())
-	case r.GetState() == "free" && r.GetDeviceState() != "": // the scope can be free although no job gets the device
-		return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetDeviceState(), r.GetEpoch())
+	case r.GetState() == "free": // no job may get it all the same
+		return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), cmp.Or(r.GetStatus(), r.GetDeviceState(), "free"), r.GetEpoch())
 	}
-	return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch()) + show.Yes(r.GetShared(), ", in shared mode", "")
+	text := fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch()) + show.Yes(r.GetShared(), ", in shared mode", "")
+	if slices.Contains([]string{"drained", "frozen", "reserved"}, r.GetStatus()) { // the state ignores these
+		text += ", and " + r.GetStatus()
+	}
+	return text
 }
 
 func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {

@@ -224,11 +224,11 @@ func newScopesCommand(a *cli.App) *cobra.Command {
 	pages := cli.Pages{Limit: 1000}
 	cmd := &cobra.Command{
 		Use:   "scopes [scope or pattern]",
-		Short: "List all scopes with their state, holder and last grant",
+		Short: "List all scopes with their status, holder and last success",
 		Args:  cobra.MaximumNArgs(1),
 		Long: "List the scopes that were ever granted, by name. The dashboard has the same list, with\n" +
-			"charts of waiting, holding and blocked time. Both say held where explain says owned, and\n" +
-			"blocked where it says blocked-for-reconciliation.",
+			"charts of waiting, holding and blocked time. STATE begins with the status, which all\n" +
+			"views share. LAST SUCCESS says what is live, and RAN SINCE names the last job after it.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Scope = cmp.Or(strings.Join(args, ""), r.Scope) // unlike other lists, it accepts an empty argument
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
@@ -246,14 +246,24 @@ func newScopesCommand(a *cli.App) *cobra.Command {
 }
 
 func writeScopeRows(g *show.Grid, scopes []*pb.ListedScope, jobs *jobFinder) {
-	g.Header("SCOPE", "STATE", "HOLDER", "WAITING", "LAST GRANT", show.SharedTitle)
+	titles := []any{"SCOPE", "STATE", "HOLDER", "WAITING", "LAST GRANT", show.SharedTitle}
+	hasSuccess := slices.ContainsFunc(scopes, func(s *pb.ListedScope) bool { return s.GetLastSuccess() != nil })
+	if hasSuccess {
+		titles = append(titles, "LAST SUCCESS", "RAN SINCE")
+	}
+	g.Header(titles...)
 	for _, s := range scopes {
 		holders := joinFirstHolders(s.GetHolders())
 		for _, keep := range s.GetKeeps()[:min(len(s.GetKeeps()), maxNamedHolders)] {
 			holders += "; kept" + formatKeepMaker(wire.FromHolder(keep.GetKeptBy())) + " until " + show.When(keep.GetUntil())
 		}
 		states := strings.Join(append([]string{s.GetState()}, s.GetOtherStates()...), ",")
-		g.Row(s.GetScope(), states, holders, show.Number(s.GetWaiting()), show.When(s.GetLastGrantedAt()), show.Shared(s.GetShared()))
+		cells := []any{s.GetScope(), states, holders, show.Number(s.GetWaiting()), show.When(s.GetLastGrantedAt()), show.Shared(s.GetShared())}
+		if hasSuccess {
+			success, ranSince := formatLastWork(s)
+			cells = append(cells, success, ranSince)
+		}
+		g.Row(cells...)
 		named := s.GetHolders()[:min(len(s.GetHolders()), maxNamedHolders)]
 		jobs.writeHolders(g, s.GetScope(), named)
 	}

@@ -165,6 +165,10 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 	for _, l := range e.GetUnsettled() {
 		x.Advice = append(x.Advice, "It was left by "+describeLeaseHolder(l))
 	}
+	x.Status = e.GetStatus()
+	x.LastSuccess = e.GetLastSuccess()
+	x.RanSince = e.GetRanSince()
+	x.Advice = append(x.Advice, lease.DescribeLastWork(fromOptionalLease(x.GetLastSuccess()), fromOptionalLease(x.GetRanSince()))...)
 	unknown := listUnknownEffects(e)
 	verdict := s.GetClosure().GetVerdict()
 	x.Brief = buildBrief(verdict, slices.Concat(x.GetAdvice(), describeSeveralEffects(unknown))...)
