@@ -56,6 +56,7 @@ func everyMutant() []mutant {
 		storeGuards(),
 		endingGuards(),
 		deliveryGuards(),
+		statusGuards(),
 		stepGuards(), successGuards(),
 		lateWriterGuards(),
 		checklistGuards(),

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/internal/replica/sweeper"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
@@ -27,10 +28,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/rules/reservation"
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 const (
 	benchScope    = "acme/environment:prod"
+	benchDevice   = "acme/device:board"
 	benchPipeline = "release-7"
 	// benchStep is the time between two sweeps.
 	benchStep = 5 * time.Second
@@ -41,6 +44,7 @@ const (
 type forecastBench struct {
 	*replicatest.Replica
 	t         *testing.T
+	scope     string
 	clock     *clocktest.Manual
 	store     store.Store
 	sweeps    *sweeper.Maintenance
@@ -52,15 +56,30 @@ type forecastBench struct {
 }
 
 func startForecastBench(t *testing.T, capacity int) *forecastBench {
-	b := &forecastBench{t: t, clock: clocktest.New(time.Now().UTC().Truncate(time.Second))} // command ids have the real time
-	b.reader = replicatest.Admin()
-	b.store = memory.New(memory.Config{Now: b.clock.Now}).Open(memory.Options{})
-	rule := policy.Rule{Match: benchScope, ReopenAfter: new(4 * time.Minute), ReopenCovers: policy.CoversInterruptions}
+	return startBenchOn(t, benchScope, capacity)
+}
+
+func startBenchOn(t *testing.T, name string, capacity int) *forecastBench {
+	rule := policy.Rule{Match: name, OnUncleanEnd: lease.ReconcileAfter, ReopenAfter: new(4 * time.Minute), ReopenCovers: policy.CoversInterruptions}
 	if capacity > 1 {
 		rule.Requirement = lease.Capacity
 		rule.Capacity = capacity
 	}
+	return startBenchWith(t, rule)
+}
+
+// startBenchWith takes the rule of the scope.
+func startBenchWith(t *testing.T, rule policy.Rule) *forecastBench {
+	b := &forecastBench{t: t, clock: clocktest.New(time.Now().UTC().Truncate(time.Second))} // command ids have the real time
+	b.scope = rule.Match
+	b.reader = replicatest.Admin()
+	b.store = memory.New(memory.Config{Now: b.clock.Now}).Open(memory.Options{})
 	b.Replica = replicatest.Start(t, replicatest.Config{Store: b.store, Clock: b.clock, Rules: []policy.Rule{rule}})
+	if b.scope == benchDevice {
+		device, err := scope.Parse(benchDevice)
+		require.NoError(t, err)
+		b.Core.ReplaceDevices(t.Context(), []*inventory.Device{{Scope: device}})
+	}
 	b.sweeps = sweeper.NewMaintenance(b.Core)
 	b.healthy = b.Register("healthy", "")
 	users, err := access.NewUsers(nil)
@@ -101,7 +120,7 @@ func (b *forecastBench) advance(by time.Duration) {
 type holding struct{ isShared, isBesideKeep bool }
 
 func (b *forecastBench) hold(n replicatest.Node, holder string, how holding) lease.Lease {
-	request := n.Acquisition(benchScope, holder, 0)
+	request := n.Acquisition(b.scope, holder, 0)
 	request.Options.Shared = how.isShared
 	if how.isBesideKeep {
 		request.Lineage = benchPipeline
@@ -124,7 +143,7 @@ func (b *forecastBench) release(l lease.Lease, ending nodes.Ending) {
 }
 
 func (b *forecastBench) keep(duration time.Duration) {
-	request := b.healthy.Acquisition(benchScope, "plan", 0)
+	request := b.healthy.Acquisition(b.scope, "plan", 0)
 	request.Lineage = benchPipeline
 	request.KeepFor = duration
 	l := b.healthy.Claim(*b.healthy.Acquire(request, lease.Acquired).Lease)
@@ -133,7 +152,7 @@ func (b *forecastBench) keep(duration time.Duration) {
 
 func (b *forecastBench) reserve(r operator.ReservationRequest) {
 	r.CommandID = ulid.Make().String()
-	r.On = benchScope
+	r.On = b.scope
 	r.Why = "the sale"
 	r.IsNew = true
 	a, _, err := b.Operator.CreateReservation(b.t.Context(), replicatest.Admin(), r)
@@ -146,7 +165,7 @@ func (b *forecastBench) freeze(duration time.Duration) {
 }
 
 func (b *forecastBench) enqueue(holder string, wait time.Duration, isPatient bool) string {
-	request := b.healthy.Acquisition(benchScope, holder, wait)
+	request := b.healthy.Acquisition(b.scope, holder, wait)
 	request.Patient = isPatient
 	b.healthy.Acquire(request, lease.Queued)
 	return request.ID
@@ -179,13 +198,18 @@ var (
 	anyTag      = regexp.MustCompile(`<[^>]*>`)
 )
 
-// readPage returns the text of a page, with each time as the commands write it.
-func (b *forecastBench) readPage(show handler, address string) string {
+func (b *forecastBench) newRequest(address string) *request {
 	r := &request{Request: httptest.NewRequestWithContext(b.t.Context(), "GET", address, nil), d: b.dashboard}
 	r.User = b.reader
 	var err error
 	r.Board, err = b.dashboard.Overview.Fresh(b.t.Context(), r.User)
 	require.NoError(b.t, err)
+	return r
+}
+
+// readPage returns the text of a page, with each time as the commands write it.
+func (b *forecastBench) readPage(show handler, address string) string {
+	r := b.newRequest(address)
 	v, err := show(r)
 	require.NoError(b.t, err)
 	page, err := b.dashboard.templates[v.Template]()

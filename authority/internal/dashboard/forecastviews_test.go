@@ -141,6 +141,7 @@ func TestForecast_AllViewsAgreeAndItThenHappens(t *testing.T) {
 				require.Equal(t, want, job.Outcome)
 				b.checkViewsOfJob(job)
 				b.checkViewsOfScope(s, id, leaseID)
+				b.checkStatusViews(s)
 				b.checkItHappens(job, s.needsPatience())
 			})
 		}
