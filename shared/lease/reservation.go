@@ -21,8 +21,8 @@ const (
 	ReservationNotDue   Reason = "reservation-not-due"
 )
 
-// ReserveRequest asks for a reservation, a freeze or a drain. A zero start means now. If For is set,
-// it is the duration, and replaces ExpiresAt.
+// ReserveRequest asks for a reservation, a freeze or a drain. A start that is zero or in the past means
+// now. If For is set, it is the duration from the start that was asked for, and replaces ExpiresAt.
 type ReserveRequest struct {
 	reservation.Reservation
 	For   time.Duration
@@ -101,11 +101,13 @@ func Reserve(f Facts, p Policy, c Case, r ReserveRequest) (Change, Answer) {
 	want.Hard = want.Kind == reservation.Units && p.HardReservations
 	countsFrom := want.StartsAt
 	if want.StartsAt.IsZero() { // whichever clock is right, it starts now and lasts for its whole duration
-		want.StartsAt = f.Earliest()
 		countsFrom = f.Doubt.Latest(f.Stamp())
 	}
 	if r.For > 0 {
 		want.ExpiresAt = countsFrom.Add(r.For)
+	}
+	if want.StartsAt.Before(f.Earliest()) { // or the record would cover leases that were granted before it existed
+		want.StartsAt = f.Earliest()
 	}
 	if want.Kind == reservation.Units && p.Slots() == 0 {
 		detail := fmt.Sprintf("requirement %q: such a scope is never held, so it cannot be reserved", p.Requirement)

@@ -198,3 +198,25 @@ func TestAReservationOutlivesAGrantThatNothingRanUnder(t *testing.T) {
 		})
 	}
 }
+
+func TestReserve_MovesAPastStartToNowAndKeepsTheEnd(t *testing.T) {
+	f := lease.Facts{Now: start}
+	past := reservation.Reservation{ID: "F", Kind: reservation.Freeze, On: "acme/*", StartsAt: start.Add(-3 * time.Hour)}
+	withEnd := past
+	withEnd.ExpiresAt = start.Add(time.Hour)
+	for name, r := range map[string]lease.ReserveRequest{
+		"an end":   {Reservation: withEnd},
+		"a length": {Reservation: past, For: 4 * time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, a := lease.Reserve(f, lease.Policy{}, lease.Case{}, r)
+			require.Equal(t, lease.Done, a.Code, a.Detail)
+			require.Equal(t, f.Stamp(), a.Reservation.StartsAt)
+			require.Equal(t, withEnd.ExpiresAt, a.Reservation.ExpiresAt)
+		})
+	}
+	t.Run("an end that has passed", func(t *testing.T) {
+		_, a := lease.Reserve(f, lease.Policy{}, lease.Case{}, lease.ReserveRequest{Reservation: past, For: time.Hour})
+		require.Contains(t, a.Detail, "must be after now")
+	})
+}

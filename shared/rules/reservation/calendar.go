@@ -96,11 +96,11 @@ func (c Calendar) checkFields(r Reservation, now time.Time) error {
 	default:
 		return &InvalidError{"kind", string(r.Kind), "units, freeze or drain"}
 	}
-	if !r.ExpiresAt.After(r.StartsAt) {
-		return &InvalidError{fieldEnd, formatTime(r.ExpiresAt), "after the start, " + formatTime(r.StartsAt)}
-	}
 	if earliest := c.Doubt.Earliest(now); !r.ExpiresAt.After(earliest) {
 		return &InvalidError{fieldEnd, formatTime(r.ExpiresAt), "after now, " + formatTime(earliest)}
+	}
+	if !r.ExpiresAt.After(r.StartsAt) {
+		return &InvalidError{fieldEnd, formatTime(r.ExpiresAt), "after the start, " + formatTime(r.StartsAt)}
 	}
 	if r.ExpiresAt.Year() > lastYear {
 		return &InvalidError{fieldEnd, formatTime(r.ExpiresAt), fmt.Sprintf("no later than the year %d", lastYear)}
