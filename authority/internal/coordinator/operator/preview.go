@@ -34,6 +34,8 @@ type Preview struct {
 	Reset    []scope.Scope // that were open, and then wait for their reset hook
 	Reopened []scope.Scope
 
+	Quarantined []scope.Scope // of the decision, that were closed and stay quarantined
+
 	Granted []waitqueue.Waiter
 	Waiting []waitqueue.Waiter // in their new order
 	Parked  []waitqueue.Waiter // fail unless they are patient, which only their sidecars know
@@ -100,7 +102,10 @@ func (f *previewer) compareScopes(out *Preview) {
 	for _, sc := range slices.SortedFunc(maps.Keys(f.Scopes), scope.Scope.Compare) {
 		wasOpen, isOpen := f.before.IsOpen(sc), f.IsOpen(sc)
 		switch {
-		case wasOpen == isOpen || !f.view.Reads(sc):
+		case !f.view.Reads(sc):
+		case !wasOpen && f.Scopes[sc].State == lease.Quarantined && slices.Contains(f.scopes, sc):
+			out.Quarantined = append(out.Quarantined, sc)
+		case wasOpen == isOpen:
 		case isOpen:
 			out.Reopened = append(out.Reopened, sc)
 		case f.policy(f.Scopes[sc]).ResetsBlockedScope():

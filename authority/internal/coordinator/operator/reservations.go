@@ -206,9 +206,9 @@ func checkAnyReserveRole(p access.Operator) error {
 func MayReserveAnywhere(p access.Operator) bool { return checkAnyReserveRole(p) == nil }
 
 // MayReserve reports whether the user may make or change r. The role Acquire is enough for units
-// that are reserved for the user, which an empty owner means too.
+// that are reserved for the user, by name or by principal, which an empty owner means too.
 func MayReserve(p access.Operator, r reservation.Reservation) bool {
-	isOwn := r.Kind == reservation.Units && cmp.Or(r.Owner, p.Principal()) == p.Principal()
+	isOwn := r.Kind == reservation.Units && slices.Contains([]string{"", p.Name, p.Principal()}, r.Owner)
 	if isOwn && p.MayOn(access.Acquire, r.On) == nil {
 		return true
 	}
@@ -264,8 +264,24 @@ func (c *Coordinator) ReleaseReservation(ctx context.Context, p access.Operator,
 			return lease.Answer{}, false, err
 		}
 	}
-	return c.runReservationCommand(ctx, p, commandID, coordinator.Digest("unpromise", []any{found.ID, why}),
+	a, replayed, err := c.runReservationCommand(ctx, p, commandID, coordinator.Digest("unpromise", []any{found.ID, why}),
 		decide.Unreserve(on, lease.ReservationRequest{Seen: found, Actor: p.Principal(), Why: why}))
+	if err == nil && a.Code == lease.Done && found.Kind == reservation.Drain && c.isQuarantined(ctx, on) {
+		warning := on.String() + " stays quarantined: no reset runs and no job gets it until an administrator reopens it"
+		a.Detail = strings.TrimPrefix(a.Detail+"; "+warning, "; ")
+	}
+	return a, replayed, err
+}
+
+// isQuarantined reports false if the store fails, because a warning must not hide a stored decision.
+func (c *Coordinator) isQuarantined(ctx context.Context, s scope.Scope) bool {
+	records, _ := c.cfg.Store.RecordsOf(ctx, []scope.Scope{s})
+	for _, record := range records {
+		if record.State == lease.Quarantined {
+			return true
+		}
+	}
+	return false
 }
 
 // findReservationToChange finds a reservation by id or target, and checks that the user may change
