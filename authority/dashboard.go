@@ -130,6 +130,7 @@ func (a *Authority) newDashboard(core *coordinator.Core, operatorCoordinator *op
 	if cfg.Sessions, err = signin.New(a.users, core.Config().Store, key[:], a.clock); err != nil {
 		return nil, err
 	}
+	a.signIns = cfg.Sessions
 	if c.OIDC.Issuer != "" {
 		provider, err := c.OIDC.loadSigninConfig(cfg.URL.String())
 		if err != nil {

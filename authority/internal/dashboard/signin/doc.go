@@ -5,7 +5,8 @@
 //
 //   - Scripts cannot read the cookie, and it contains no token (TestTheCookieHidesItsToken).
 //   - Rights are looked up for each request. A session ends with the reload that removes its
-//     token or its user (TestASessionEndsWithItsToken).
+//     token or its user (TestASessionEndsWithItsToken), and stays ended if they are put back
+//     (TestEndRemoved_OutlastsTheReturnOfTheToken).
 //   - A session ends after Lifetime, whatever the browser keeps (TestASessionExpires).
 //   - Every replica refuses a session that was signed out (TestEnd_RefusesACopyOnEveryReplica).
 //   - An identity provider is believed only for the sign-in that this browser has begun

@@ -1,6 +1,7 @@
 package signin
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/subtle"
 	"errors"
@@ -119,4 +120,19 @@ func (s *Sessions) End(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 	return s.signOuts.add(r.Context(), t)
+}
+
+// EndRemoved signs out the sessions whose user a reload has removed, so that they stay ended if the user is
+// put back. It ends only sessions that this replica has accepted: another may have read a new user first.
+func (s *Sessions) EndRemoved(ctx context.Context) (err error) {
+	for _, t := range s.signOuts.listOpen() {
+		if _, exists := s.lookUpUser(t); exists {
+			continue
+		}
+		s.signOuts.remember(t, true)
+		if err == nil { // a store that fails would delay the reload for each session
+			err = s.signOuts.add(ctx, t)
+		}
+	}
+	return err
 }

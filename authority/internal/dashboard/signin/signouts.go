@@ -34,7 +34,7 @@ type signOuts struct {
 type knownSession struct {
 	isSignedOut bool // once true, it stays true
 	learnedAt   time.Time
-	expires     time.Time
+	ticket      ticket
 }
 
 // isOpen reports whether a session was not signed out. It asks the store, unless it has done so within maxAge.
@@ -65,6 +65,18 @@ func (o *signOuts) add(ctx context.Context, t ticket) error {
 	return o.store.PutSignOut(ctx, t.sessionID(), t.Expires)
 }
 
+// listOpen returns the sessions that this replica has accepted, and that were not signed out.
+func (o *signOuts) listOpen() (open []ticket) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, s := range o.known {
+		if !s.isSignedOut {
+			open = append(open, s.ticket)
+		}
+	}
+	return open
+}
+
 func (o *signOuts) recall(t ticket) (_ knownSession, isKnown bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -78,8 +90,8 @@ func (o *signOuts) remember(t ticket, isSignedOut bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if now.After(o.nextForget) {
-		maps.DeleteFunc(o.known, func(_ string, s knownSession) bool { return now.After(s.expires) })
+		maps.DeleteFunc(o.known, func(_ string, s knownSession) bool { return now.After(s.ticket.Expires) })
 		o.nextForget = now.Add(forgetInterval)
 	}
-	o.known[id] = knownSession{isSignedOut: isSignedOut || o.known[id].isSignedOut, learnedAt: now, expires: t.Expires}
+	o.known[id] = knownSession{isSignedOut: isSignedOut || o.known[id].isSignedOut, learnedAt: now, ticket: t}
 }

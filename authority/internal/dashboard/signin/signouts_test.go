@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/signin"
 	"github.com/forgeyard/concurrency/authority/store"
 )
@@ -88,4 +89,16 @@ func TestOf_AcceptsOnlyKnownSessionsWhileTheStoreFails(t *testing.T) {
 	require.ErrorIs(t, b.signOut(known), store.ErrUnavailable)
 	b.store.err = nil
 	require.False(t, b.accepts(known))
+}
+
+func TestEndRemoved_OutlastsTheReturnOfTheToken(t *testing.T) {
+	b := setup(t)
+	browser := b.signedIn(t)
+	require.NoError(t, b.EndRemoved(t.Context()))
+	require.True(t, b.accepts(browser), "its user is still there")
+
+	require.NoError(t, b.users.Replace(access.Directory{}))
+	require.NoError(t, b.EndRemoved(t.Context()))
+	b.users = setup(t).users
+	require.False(t, b.newReplica(t).accepts(browser))
 }
