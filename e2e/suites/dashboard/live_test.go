@@ -152,8 +152,10 @@ func TestChromiumKeepsTheRowUnderARestingPointer(t *testing.T) {
 	b.runStep("releaseMouse")
 	require.Equal(t, "true", b.runStep("run", "window.wasClickRejected"), "the next row takes no click")
 
-	b.runStep("click", "job-of-")
-	b.runStep("waitForPath", "/lease")
+	b.runStep("see", "Click again.")
+	b.runStep("pressMouse")
+	b.runStep("releaseMouse")
+	b.runStep("waitForPath", "/scope")
 	b.runStep("open", scopePage(prod))
 	b.checkShownPage("scope-earlier-holders")
 }

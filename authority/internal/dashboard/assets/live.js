@@ -27,10 +27,11 @@
     e.target.textContent = "Copied";
   });
 
-  let typed = false;
+  const editedForms = new WeakSet();
   addEventListener("input", (e) => {
-    typed ||= !!e.target.closest("main");
-    if (e.target.form?.dataset.count) count(e.target.form);
+    if (!e.target.form) return;
+    editedForms.add(e.target.form);
+    if (e.target.form.dataset.count) count(e.target.form);
   });
 
   // "/" goes to the search field, unless somebody is typing.
@@ -42,11 +43,17 @@
 
   // Live. The server says that something has changed, and the parts with data-live are taken from
   // this page itself, fetched again. If the page has another shape by now, all of main is replaced.
-  // What would move under the keyboard's focus, or lose what was typed, waits for a click.
+  // Only a form that the user has touched makes an update wait for a click.
   if (!$("main").dataset.shape) return;
-  const stops = (el) => $$("a, button, summary", el);
-  const order = (el) => stops(el).map((a) => a.getAttribute("href")).join();
-  const used = (el) => !!$(":focus-visible", el); // a tap or a click leaves a focus too, but no visible one
+
+  // A decision that came back with its text counts as touched: its hidden fields say what the user has seen.
+  const textFields = "input:not([type]), textarea";
+  const isTouched = (form) => {
+    const hasText = form.method === "post" && $$(textFields, form).some((field) => field.value);
+    const hasCaret = $$(textFields, form).includes(document.activeElement);
+    return editedForms.has(form) || hasText || hasCaret;
+  };
+  const hasTouchedForm = (el) => $$("form", el).some(isTouched);
 
   // An update waits while the pointer moves or is pressed. One that rests holds nothing back.
   const restTime = 1500;
@@ -124,24 +131,37 @@
     document.body.style.setProperty("--spacer-above", `${above}px`);
     document.body.style.setProperty("--spacer-below", `${Math.ceil(scrollTop)}px`);
   };
+  let addedScroll = 0; // by updates, since the user has scrolled
+  const dropAnchors = () => {
+    addedScroll = 0;
+    setSpacers(0, 0);
+  };
+  // An alarm comes first: no update takes one out of the part of the page that the user has scrolled to.
+  const alarms = ".cases > li, .note.stop, .note.warn";
+  const wouldHideAlarm = (shift) => $$(alarms, $("main")).some((el) => -addedScroll <= topOf(el) && topOf(el) < shift);
   const restoreAnchors = (anchors) => {
     const shift = measureShift(anchors);
-    if (shift === undefined) return setSpacers(0, 0);
+    if (wouldHideAlarm(shift ?? 0)) {
+      scrollBy(0, -addedScroll);
+      return dropAnchors();
+    }
+    if (shift === undefined) return dropAnchors();
     if (Math.abs(shift) < 1) return;
     const wantedScroll = scrollY + shift - spacerAbove;
     const scrollTop = Math.max(wantedScroll, 0);
+    addedScroll = Math.max(addedScroll + scrollTop - scrollY, 0);
     setSpacers(scrollTop - wantedScroll, scrollTop);
     scrollTo(scrollX, scrollTop);
   };
   addEventListener("pointermove", (e) => {
-    if (!e.target.closest?.("main")) setSpacers(0, 0);
+    if (!e.target.closest?.("main")) dropAnchors();
   });
   document.documentElement.addEventListener("pointerleave", () => {
     Object.assign(pointer, { x: NaN, y: NaN, isOverPage: false });
-    setSpacers(0, 0);
+    dropAnchors();
   });
 
-  // If the row itself has gone, another control may be under the pointer. It takes no click until the user aims again.
+  // If the row itself has gone, another control may be under the pointer. It rejects one click, and says why.
   const jitter = 4; // pixels that a hand moves during a click
   let aim = null; // what was under the pointer before the first update since it came to rest
   const rememberAim = () => {
@@ -157,58 +177,104 @@
     if (!aim || isByKeyboard || !$("main").contains(control) || aim.id === identify(control)) return;
     e.preventDefault();
     e.stopPropagation();
+    aim = null;
+    hint.hidden = false;
+    setTimeout(() => { hint.hidden = true; }, hintTime);
   };
   for (const type of ["pointermove", "pointerdown"]) addEventListener(type, forgetAimIfMoved);
-  addEventListener("wheel", () => { aim = null; }, { passive: true });
+  addEventListener("wheel", () => {
+    aim = null;
+    addedScroll = 0;
+  }, { passive: true });
   for (const type of ["click", "auxclick"]) addEventListener(type, rejectUnaimedClick, { capture: true });
 
+  const hintTime = 8000;
+  const hint = document.createElement("p");
+  hint.className = "note warn";
+  hint.textContent = "The row under the pointer has changed. Click again.";
+  hint.hidden = true;
   const more = document.createElement("button");
   more.textContent = "This page has changed. Show";
   more.hidden = true;
   const status = document.createElement("div");
   status.className = "more";
   status.setAttribute("role", "status");
-  status.append(more);
+  status.append(hint, more);
   document.body.append(status);
+
+  const listTexts = () => {
+    const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+    const texts = [];
+    while (walker.nextNode()) texts.push(walker.currentNode);
+    return texts.filter((node) => node.data.trim());
+  };
+  // listSelected returns the pieces of the selected text, each with its position in the page.
+  const listSelected = () => {
+    if (getSelection().isCollapsed) return [];
+    const range = getSelection().getRangeAt(0);
+    const pieces = listTexts().map((node, index) => {
+      const start = node === range.startContainer ? range.startOffset : 0;
+      const end = node === range.endContainer ? range.endOffset : node.length;
+      return { node, index, start, text: node.data.slice(start, end) };
+    });
+    return pieces.filter(({ node, text }) => text && range.intersectsNode(node));
+  };
+  // restoreSelection selects from the first to the last piece that the page still has.
+  const restoreSelection = (pieces) => {
+    if (pieces.every(({ node }) => node.isConnected)) return;
+    const texts = listTexts();
+    const findAgain = ({ node, index, start, text }) => {
+      const nearestFirst = [...texts.keys()].sort((a, b) => Math.abs(a - index) - Math.abs(b - index)).map((i) => texts[i]);
+      const same = nearestFirst.find((other) => other.data === node.data);
+      const found = same ?? nearestFirst.find((other) => other.data.includes(text));
+      if (!found) return undefined;
+      const offset = same ? start : found.data.indexOf(text);
+      return { node: found, start: offset, end: offset + text.length };
+    };
+    const first = pieces.values().map(findAgain).find(Boolean);
+    const last = pieces.toReversed().values().map(findAgain).find(Boolean);
+    if (first) getSelection().setBaseAndExtent(first.node, first.start, last.node, last.end);
+  };
 
   const replace = (old, now) => {
     for (const open of $$("details[id][open]", old)) $(`[id="${open.id}"]`, now)?.setAttribute("open", "");
     if (old.isEqualNode(now)) return;
-    const at = stops(old).indexOf(document.activeElement);
-    const staysInPlace = order(old) === order(now);
+    const focused = $$(controls, old).find((el) => el === document.activeElement);
+    const key = focused && keyOf(focused);
     old.replaceWith(now);
-    if (at >= 0 && staysInPlace) stops(now)[at]?.focus({ preventScroll: true });
-  };
-
-  // A form is never replaced silently: its hidden fields say what the person has seen.
-  const apply = (page, force) => {
-    const [old, now] = [$("main"), $("main", page)];
-    const anchors = listAnchors();
-    rememberControls();
-    rememberAim();
-    const reshaped = old.dataset.shape !== now.dataset.shape;
-    let waits = reshaped && !force && (typed || used(old) || !!$("form[method=post]", old));
-    if (reshaped && !waits) { replace(old, now); typed = false; }
-    for (const part of $$("[data-live]")) {
-      const next = $(`[data-live="${part.dataset.live}"]`, page);
-      if (!next || (reshaped && $("main").contains(part))) continue;
-      if (!force && used(part) && order(part) !== order(next)) waits = true;
-      else replace(part, next);
-    }
-    document.title = page.title;
-    more.hidden = !waits;
-    prepare();
-    restoreAnchors(anchors);
-    before.scrollY = scrollY;
+    if (focused) $$(controls, now).find((el) => keyOf(el) === key)?.focus({ preventScroll: true });
   };
 
   const stale = () => {
     const clock = $("[data-live=clock] a");
-    if (!clock) return;
     clock.className = "st shaky";
     clock.firstChild.data = "not live since ";
   };
 
+  const apply = (page, force) => {
+    const [old, now] = [$("main"), $("main", page)];
+    const anchors = listAnchors();
+    const selected = listSelected();
+    rememberControls();
+    rememberAim();
+    const reshaped = old.dataset.shape !== now.dataset.shape;
+    const parts = $$("[data-live]").filter((part) => !reshaped || !old.contains(part));
+    const updates = parts.map((part) => [part, $(`[data-live="${part.dataset.live}"]`, page)]);
+    if (reshaped) updates.push([old, now]);
+    const waits = !force && updates.some(([part]) => hasTouchedForm(part));
+    more.hidden = !waits;
+    if (waits) return stale();
+    for (const [part, next] of updates) {
+      if (next) replace(part, next);
+    }
+    document.title = page.title;
+    prepare();
+    restoreSelection(selected);
+    restoreAnchors(anchors);
+    before.scrollY = scrollY;
+  };
+
+  const fetchTimeout = 25000; // longer than the authority takes for a page
   let busy = false, again = false;
   const refresh = async (force) => {
     again = busy && !force;
@@ -216,7 +282,9 @@
     busy = true;
     try {
       if (!force) await pointerRests(); // also before the fetch, or the page would be as old as the wait
-      const answer = await fetch(document.body.dataset.here);
+      const answer = await fetch(document.body.dataset.here, { signal: AbortSignal.timeout(fetchTimeout) });
+      // The page of a sign-in or an outage must not take the place of what the user has typed.
+      if ((answer.redirected || !answer.ok) && hasTouchedForm($("main"))) return stale();
       if (answer.redirected) return location.assign(answer.url);
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
       if (!force) await pointerRests();
