@@ -12,12 +12,15 @@ import (
 // maxPreviewAddress is half of what common proxies accept, because the next request repeats it as its referrer.
 const maxPreviewAddress = 4000
 
-// previewAddress returns the address whose page is the preview of the form that was sent. It reports
-// false if the fields are too long for an address.
-func (r *request) previewAddress() (template.URL, bool) {
+// previewAddress returns the address whose page is the preview of the form that was sent, without some fields.
+// It reports false if the others are too long for an address.
+func (r *request) previewAddress(without ...string) (template.URL, bool) {
+	_ = r.ParseForm() // a field that cannot be read is left out
 	fields := maps.Clone(r.Form)
-	fields.Del("secret")
-	fields.Del("command")
+	for _, name := range append(without, "secret", "command", uncertainField) {
+		fields.Del(name)
+	}
+	fields.Set("look", "1")
 	address := encodeURL(r.URL.Path, fields)
 	return address, len(address) <= maxPreviewAddress
 }

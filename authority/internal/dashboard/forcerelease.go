@@ -105,7 +105,7 @@ func (d *Dashboard) decideForceRelease(r *request, s scope.Scope, decision opera
 	case err != nil:
 		return view{}, err
 	case a.Reason == lease.SecondPersonNeeded && own != nil && !replayed:
-		text := fmt.Sprintf("you have requested this force release yourself, at %s: %q. Another operator must approve it. Your new reason was not recorded",
+		text := fmt.Sprintf("you have requested this force release yourself, at %s: \"%s\". Another operator must approve it. Your new reason was not recorded",
 			timetext.FormatWithWeekday(own.At.UTC()), own.Reason)
 		return messageView(http.StatusConflict, "Nothing was changed.", text), nil
 	case a.Reason == lease.SecondPersonNeeded:

@@ -38,7 +38,7 @@ func (f form) handleSubmit(r *request) (view, error) {
 		return sentBeforeView(http.StatusOK), nil
 	}
 	status := http.StatusBadRequest
-	if why, refused := errors.AsType[refusal](err); why.Reason == lease.KeyConflict { // as when "2h" has become another time
+	if why, refused := errors.AsType[refusal](err); why.Reason == lease.KeyConflict { // as when a field was edited
 		r.refreshBoard()
 		return sentBeforeView(http.StatusConflict), nil
 	} else if refused {
@@ -56,7 +56,7 @@ func (f form) handleSubmit(r *request) (view, error) {
 	v, err = f.show(r)
 	isFormGone := errors.Is(err, coordinator.ErrNotFound) || err == nil && v.Redirect != ""
 	if isFormGone { // a redirect would drop the reason
-		v, r.Problem = messageView(status, "Nothing was changed.", r.Problem), ""
+		v, r.Problem = r.unappliedView(status, r.Problem), ""
 		return v, nil
 	}
 	if err == nil {
@@ -203,6 +203,7 @@ func buildForecastRows(f operator.Preview) []forecastRow {
 		{Label: "Scopes blocked for a time", Items: scopeItems(f.Timed), Note: "the block ends by itself (reopen_after), unless a write needs a check"},
 		{Label: "Scopes reset", Items: scopeItems(f.Reset), Note: "by a reset hook, before the next job starts"},
 		{Label: "Scopes reopened", Items: scopeItems(f.Reopened)},
+		{Label: "Scopes that stay quarantined", Items: scopeItems(f.Quarantined), Note: "no reset runs and no job starts until an administrator reopens them"},
 		{Label: "Jobs that start", Items: waiterItems(f.Granted)},
 		{Label: "Jobs that keep waiting", Items: waiterItems(f.Waiting)},
 		{Label: "Jobs that fail unless patient", Items: waiterItems(f.Parked), Note: "a job that was started with --patient keeps waiting"},

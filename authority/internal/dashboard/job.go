@@ -75,6 +75,18 @@ func (j jobData) DescribeEnd() []textPart {
 	return markCode([]textPart{{Text: words.Sentence(text)}})
 }
 
+// FindLaterRequest returns the request with which the job of an ended one waits now, or nil. A sidecar that has
+// lost its session asks again under a new id.
+func (r *request) FindLaterRequest(j jobData) *waitqueue.Waiter {
+	for _, w := range r.Board.Waiters {
+		isSameJob := w.Holder == j.Job.Holder && w.Node == j.Job.Node && w.Origin == j.Job.Origin
+		if isSameJob && w.EnqueuedAt.After(j.Job.Since) && slices.Contains(w.Scopes(), j.Scopes[0]) {
+			return w
+		}
+	}
+	return nil
+}
+
 // Shut returns the freeze, drain or reservation that keeps the job waiting, or nil.
 func (j jobData) Shut() *reservation.Reservation {
 	if j.Reason == "" {

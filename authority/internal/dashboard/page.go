@@ -8,6 +8,7 @@ import (
 	"html/template"
 	"io"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +25,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/signin"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
-	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/transport/lookup"
 )
 
@@ -110,6 +111,9 @@ func (d *Dashboard) publicHandler(name string, h handler) http.Handler {
 func (d *Dashboard) signedInHandler(name string, h handler) http.Handler {
 	return d.publicHandler(name, func(r *request) (_ view, err error) {
 		rejection, ok := d.authenticateRequest(r)
+		if !ok && r.isDecision() {
+			return r.signInAgainView(), nil
+		}
 		if !ok {
 			return rejection, nil
 		}
@@ -222,13 +226,12 @@ func (d *Dashboard) errorView(r *request, err error) view {
 		return messageView(http.StatusNotFound, "Not found.", err.Error())
 	case input.IsError(err):
 		return messageView(http.StatusBadRequest, "This address is not understood.", describeError(err))
-	case errors.Is(err, context.Canceled):
+	case errors.Is(err, context.Canceled) && !r.isDecision():
 		return messageView(http.StatusServiceUnavailable, "This replica is stopping.", "load the page again")
 	}
 	d.Log.Warn("a page of the dashboard has failed", zap.String("path", r.URL.Path), zap.Error(err))
-	if errors.Is(err, store.ErrOutcomeUnknown) || r.Method == http.MethodPost && r.Board != nil {
-		return messageView(http.StatusServiceUnavailable, "It is unknown whether your decision was stored.",
-			"the database did not respond. Reload this page to send the same decision again: it takes effect once")
+	if r.isDecision() {
+		return r.formOutageView()
 	}
 	r.Board = d.Overview.LastSeen(r.User)
 	return view{Template: "error", Status: http.StatusServiceUnavailable, Shape: "error"}
@@ -237,7 +240,7 @@ func (d *Dashboard) errorView(r *request, err error) view {
 func (d *Dashboard) rejectForeignForm(r *request) (view, error) {
 	d.metrics.refusals.WithLabelValues("foreign-form").Inc()
 	d.Log.Warn("a form was refused: it did not come from a page of this session", zap.String("path", r.URL.Path), zap.String("origin", r.Header.Get("Origin")))
-	return messageView(http.StatusForbidden, "Nothing was changed.", "this form came from another site, or from before you signed in again. Load its page again"), nil
+	return r.unappliedView(http.StatusForbidden, "this form came from another site, or from before you signed in again. Load its page again"), nil
 }
 
 func (d *Dashboard) showNotFoundPage(*request) (view, error) {
@@ -275,8 +278,21 @@ func (r *request) LacksEverywhere(role access.Role) *missingRole {
 	return r.Lacks(role, access.WholeTenant(r.SomeTenant()))
 }
 
-// Hide replaces the names of scopes that the user may not read.
-func (r *request) Hide(text string) string { return operator.ViewOf(r.User).Text(text) }
+// fullEpoch matches an epoch in the text of a rule.
+var fullEpoch = regexp.MustCompile(`\bepoch (?:is )?\d{13,19}\b`)
+
+// Hide prepares the text of a use case for a page. It replaces the names of scopes that the user may not read,
+// and shortens epochs as the rest of the page does.
+func (r *request) Hide(text string) string {
+	return fullEpoch.ReplaceAllStringFunc(operator.ViewOf(r.User).Text(text), func(match string) string {
+		words, number, _ := strings.CutLast(match, " ")
+		e, err := epoch.Parse(number)
+		if err != nil {
+			return match
+		}
+		return words + " " + e.Dotted()
+	})
+}
 
 // ReadsAll reports whether the user reads every scope of every tenant.
 func (r *request) ReadsAll() bool { return slices.Contains(r.User.Patterns(access.Read), "*") }

@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"html/template"
 	"net/http"
@@ -98,11 +99,15 @@ func (r *request) LacksToReserve(p reservation.Reservation) *missingRole {
 // showReservationResult leads to the stored reservation, unless the response warns of other sites or of delegations.
 func (r *request) showReservationResult(a lease.Answer, replayed bool, err error) (view, error) {
 	a.Detail = withOwnerDisplayNames(a.Detail)
-	if err := errorIfRejected(a, replayed, err); err != nil {
+	err = errorIfRejected(a, replayed, err)
+	showsFirstResult := errors.Is(err, errSentBefore) && a.Reservation != nil && a.Reservation.State.Alive()
+	if err != nil && !showsFirstResult {
 		return view{}, err
 	}
 	stored := operator.ViewOf(r.User).Reservation(*a.Reservation)
 	switch {
+	case showsFirstResult: // after a double click, the browser shows only this response
+		return messageView(http.StatusOK, "This form was sent before.", "nothing more was changed. Its first result: "+describeStoredPeriod(stored)), nil
 	case a.Code == lease.AlreadyEnded:
 		return messageView(http.StatusConflict, "Nothing was changed.", describeEarlierEnd(stored)), nil
 	case a.Detail != "" && stored.State.Alive():
@@ -119,7 +124,7 @@ func describeEarlierEnd(p reservation.Reservation) string {
 	case p.State == reservation.Consumed:
 		text += ", when a job used it"
 	case p.EndedBy != "" && p.EndDetail != "":
-		text += fmt.Sprintf(". %s decided that: %q", actorDisplayName(p.EndedBy), p.EndDetail)
+		text += fmt.Sprintf(". %s decided that: \"%s\"", actorDisplayName(p.EndedBy), p.EndDetail)
 	case p.EndedBy != "":
 		text += fmt.Sprintf(". %s decided that", actorDisplayName(p.EndedBy))
 	}

@@ -59,10 +59,13 @@ func (d *Dashboard) showFreezeForm(r *request) (_ view, err error) {
 	return v, err
 }
 
+// reservationParser reads a form. Its relative times count from now.
+type reservationParser func(now time.Time) (operator.ReservationRequest, error)
+
 // previewReservation assumes a short time as long as the form has no end.
-func (d *Dashboard) previewReservation(r *request, parse func() (operator.ReservationRequest, error)) (*operator.Preview, error) {
+func (d *Dashboard) previewReservation(r *request, parse reservationParser) (*operator.Preview, error) {
 	var forecast operator.Preview
-	want, err := parse()
+	want, err := parse(r.d.Operator.StoreNow())
 	if want.ExpiresAt.IsZero() {
 		want.For = time.Minute
 	}
@@ -88,8 +91,8 @@ func withOwnerDisplayNames(text string) string {
 	return text
 }
 
-func (r *request) parseFreezeForm() (operator.ReservationRequest, error) {
-	from, until, err := r.parsePeriodFields("until")
+func (r *request) parseFreezeForm(now time.Time) (operator.ReservationRequest, error) {
+	from, until, err := r.parsePeriodFields("until", now)
 	return operator.ReservationRequest{
 		CommandID: r.Value("command"),
 		Kind:      reservation.Freeze,
@@ -109,10 +112,23 @@ func (d *Dashboard) submitFreeze(r *request) (view, error) {
 	return d.createReservation(r, r.parseFreezeForm)
 }
 
-func (d *Dashboard) createReservation(r *request, parse func() (operator.ReservationRequest, error)) (view, error) {
-	want, err := parse()
+// createReservation reads the times as the preview has read them, so "2h" ends when the preview said. A form that
+// is sent twice is then the same command.
+func (d *Dashboard) createReservation(r *request, parse reservationParser) (view, error) {
+	now, err := time.Parse(time.RFC3339Nano, r.Value("shown-at"))
+	hasPreview := err == nil
+	if !hasPreview {
+		now = d.Operator.StoreNow()
+	}
+	want, err := parse(now)
 	if err != nil {
 		return view{}, err
+	}
+	length, err := timetext.Duration(r.Value("for"))
+	isLength := err == nil && length > 0 && !strings.Contains(r.Value("for"), ":") // "18:00:30" is a time of day here
+	if isLength && !hasPreview {
+		want.For = length
+		want.ExpiresAt = time.Time{}
 	}
 	return r.showReservationResult(d.Operator.CreateReservation(r.Context(), r.User, want))
 }
@@ -128,13 +144,15 @@ func canonicalPattern(text string) string {
 func (r *request) scopePatternField() string { return usertext.Word(r.Value("on")) }
 
 // parsePeriodFields reads the field "from" together with the field that has the end.
-func (r *request) parsePeriodFields(end string) (from, until time.Time, err error) {
-	from, err = r.parseTimeField("from", timetext.Next)
+func (r *request) parsePeriodFields(end string, now time.Time) (from, until time.Time, err error) {
+	from, err = r.parseTimeField("from", func(text string, _ time.Time) (time.Time, error) {
+		return timetext.Next(text, now.UTC())
+	})
 	if err != nil {
 		return from, until, err
 	}
-	until, err = r.parseTimeField(end, func(text string, now time.Time) (time.Time, error) {
-		latest := r.d.Operator.Facts().Doubt.Latest(now) // a clock that is behind must not shorten a duration
+	until, err = r.parseTimeField(end, func(text string, _ time.Time) (time.Time, error) {
+		latest := r.d.Operator.Facts().Doubt.Latest(now.UTC()) // a clock that is behind must not shorten a duration
 		return parsePeriodEnd(r.Value("from"), text, latest)
 	})
 	return from, until, err
@@ -180,8 +198,8 @@ func (d *Dashboard) showReserveForm(r *request) (_ view, err error) {
 	return view{Template: "reserve", Nav: "reservations", Data: data}, err
 }
 
-func (r *request) parseReserveForm() (operator.ReservationRequest, error) {
-	from, until, err := r.parsePeriodFields("for")
+func (r *request) parseReserveForm(now time.Time) (operator.ReservationRequest, error) {
+	from, until, err := r.parsePeriodFields("for", now)
 	units, errUnits := usertext.Int(cmp.Or(r.Value("units"), "1"))
 	if err == nil && (errUnits != nil || units < 1) {
 		err = &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
@@ -211,35 +229,38 @@ func (d *Dashboard) submitReservation(r *request) (view, error) {
 type periodPreview struct {
 	From, Until time.Time // zero: the field is empty
 	Warning     string    // the start is a week later than the user may think
-	// Shown is sent back with the decision. It changes when a field is edited, and when "18:00" has
-	// become another day.
-	Shown string
+
+	// Both are sent back with the decision.
+	At    time.Time // from which relative times count
+	Shown string    // changes when a field of the preview is edited
 }
 
 // previewPeriod reads the field "from" and the field that has the end. It returns nil if one of them is wrong.
 func (r *request) previewPeriod(end string) *periodPreview {
-	from, until, err := r.parsePeriodFields(end)
+	now := r.d.Operator.StoreNow().UTC()
+	from, until, err := r.parsePeriodFields(end, now)
 	if err != nil {
 		return nil
 	}
 	return &periodPreview{
 		From:    from,
 		Until:   until,
-		Warning: timetext.DescribeSkippedToday(r.Value("from"), r.d.Operator.StoreNow().UTC()),
-		Shown:   fmt.Sprintf("%+q %s %+q %s", r.Value("from"), from.UTC().Format(time.DateOnly), r.Value(end), until.UTC().Format(time.DateOnly)),
+		Warning: timetext.DescribeSkippedToday(r.Value("from"), now),
+		At:      now,
+		Shown:   fmt.Sprintf("%+q", []string{r.Value("from"), r.Value(end), r.Value("owner"), cmp.Or(r.Value("units"), "1")}),
 	}
 }
 
-// differsFromPreview reports whether the scopes or the times are not those that the page has shown. A form
+// differsFromPreview reports whether the scopes or the other values are not those that the page has shown. A form
 // whose page had no preview is compared with nothing. A wrong field gets its own error from the decision.
 func (r *request) differsFromPreview(period *periodPreview) bool {
 	pattern, err := scope.ParsePattern(r.scopePatternField())
 	hasOtherScopes := r.Form.Has("shown") && err == nil && r.Value("shown") != pattern.String()
-	hasOtherTimes := r.Form.Has("shown-period") && period != nil && r.Value("shown-period") != period.Shown
-	return hasOtherScopes || hasOtherTimes
+	hasOtherValues := r.Form.Has("shown-period") && period != nil && r.Value("shown-period") != period.Shown
+	return hasOtherScopes || hasOtherValues
 }
 
 // errNotPreviewed shows a form again, with the preview of what it has now.
 func errNotPreviewed() error {
-	return refusal{lease.Answer{Detail: "the preview did not show these scopes and times. Check the new preview, and send the form again"}}
+	return refusal{lease.Answer{Detail: "the preview did not show these values. Check the new preview, and send the form again"}}
 }

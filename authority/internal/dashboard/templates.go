@@ -93,16 +93,17 @@ type verbatim string
 
 func toVerbatim(v any) verbatim { return verbatim(fmt.Sprint(v)) }
 
-// escapeInvisibleChars shows line breaks, and characters that would hide or reorder the text around them.
+// escapeInvisibleChars shows characters that would hide or reorder the text around them. A line break, which
+// users type into text areas, becomes a space.
 func escapeInvisibleChars(v any) any {
 	switch v := v.(type) {
 	case template.HTML, template.URL, verbatim:
 		return v
 	case fmt.Stringer:
-		return safetext.Visible(v.String())
+		return escapeInvisibleChars(v.String())
 	}
 	if text := reflect.ValueOf(v); text.Kind() == reflect.String {
-		return safetext.Visible(text.String())
+		return safetext.Visible(strings.ReplaceAll(text.String(), "\n", " "))
 	}
 	return v
 }

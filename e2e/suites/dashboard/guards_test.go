@@ -63,6 +63,10 @@ func TestARemovedTokenEndsItsSessionAndItsEvents(t *testing.T) {
 	}
 	require.Contains(t, rest, "event: ended")
 	require.Equal(t, "/sign-in", v.open("/").URL.Path)
+
+	require.NoError(t, s.Authority.Reconfigure("people", operatorConfig(s.adminToken())))
+	s.signInAs("developer")
+	require.Equal(t, "/sign-in", v.open("/").URL.Path, "the token is back, and its old session is not")
 }
 
 func TestADecisionFromAnotherSiteIsRefused(t *testing.T) {
@@ -141,7 +145,7 @@ func TestTextsOfUsersStayText(t *testing.T) {
 	t.Parallel()
 	s := startTroubledStack(t, "<b>one\ntwo\u202eowt\u200b")
 	v := s.signInAs("oncall-1")
-	v.waitForText("/reservations", `<b>one\ntwo\u202eowt\u200b`)
+	v.waitForText("/reservations", `<b>one two\u202eowt\u200b`)
 	for _, path := range pagePaths() {
 		p := v.open(path)
 		require.Equal(t, http.StatusOK, p.Status, path)

@@ -44,7 +44,7 @@ func previewCases() []previewCase {
 
 func TestEveryDecisionHasAPreviewCase(t *testing.T) {
 	t.Parallel()
-	compared := []string{"/sign-in", "/sign-out", "/theme"} // these decide nothing
+	compared := []string{"/sign-in", "/sign-out", "/theme", ""} // these decide nothing, and a form without an action repeats another
 	for _, c := range previewCases() {
 		compared = append(compared, c.paths...)
 	}

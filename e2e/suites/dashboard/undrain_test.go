@@ -2,6 +2,7 @@ package dashboard_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -25,4 +26,19 @@ func TestUndrain_IsWrittenFromWhatWasStored(t *testing.T) {
 	code, log := s.RunAsOperator("undrain", board, "--reason", "again")
 	require.NotZero(t, code)
 	require.Regexp(t, `nothing was changed.*oncall-1`, log)
+}
+
+func TestUndrain_SaysThatAQuarantineStays(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, cluster.Serving{})
+	failingHook := cluster.Cleaning{Match: broken, Command: []string{"false"}, Timeout: time.Hour}
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: steadySession(), Cleaning: []cluster.Cleaning{failingHook}})
+	s.killJobDuringWrite(node, "deployment:dead", broken)
+	s.waitForOutput("quarantined", "blocked")
+	s.mustRun("drain", broken, "--cause", "unhealthy", "--reason", "no console")
+	v := s.signInAs("oncall-1")
+
+	form := v.click(v.waitForText(scopePage(broken), "Undrain"), "Undrain")
+	require.Contains(t, form.Text(), "Scopes that stay quarantined "+broken)
+	require.Contains(t, v.press(form, "Lift the drain", "reason", "new cable").Text(), broken+" stays quarantined")
 }

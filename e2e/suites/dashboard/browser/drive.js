@@ -57,7 +57,7 @@ const steps = {
   async waitForAbsence(selector) { await page.locator(selector).waitFor({ state: "detached" }); },
   // sendForm sends the form of a button as a click would, and stays on the page.
   async sendForm(name) {
-    await control(name).evaluate((button) => fetch(button.form.action, { method: "POST", body: new URLSearchParams(new FormData(button.form, button)) }).then(() => {}));
+    await control(name).evaluate((button) => fetch(button.form.action, { method: "POST", redirect: "manual", body: new URLSearchParams(new FormData(button.form, button)) }).then(() => {}));
   },
   async click(name) {
     await control(name).click();
