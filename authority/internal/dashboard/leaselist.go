@@ -83,7 +83,8 @@ func (f leasesData) checkFiltersApply(r *request) error {
 			continue
 		}
 		if r.wantsExport() {
-			return &input.Error{Field: name, Value: input.Clip(r.Value(name)), Problem: "is no filter of leases with state=" + f.State.Chosen}
+			problem := "is no filter of leases with state=" + f.State.Chosen + "; only state=ended has since and until"
+			return &input.Error{Field: name, Value: input.Clip(r.Value(name)), Problem: problem}
 		}
 		query.Del(name)
 		r.URL.RawQuery = query.Encode()
