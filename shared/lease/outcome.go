@@ -52,6 +52,15 @@ const (
 	TextNotRecorded = ", so your text was not recorded"
 )
 
+// DescribeConflict returns the Detail of OutcomeConflict. stored says who has stored what. auditNote says
+// whether the audit log has the refused outcome.
+func DescribeConflict(said, stored, auditNote string) string {
+	text := AppendSentence("your outcome "+said+" contradicts the stored one, and was refused", stored)
+	text = AppendSentence(text, "that outcome stays, and a retry acts on it")
+	text = AppendSentence(text, auditNote)
+	return AppendSentence(text, "check the provider again, and stop the retry if you are right")
+}
+
 // AppendSentence joins two sentences. Neither has a full stop, and the second begins with a lower-case word.
 func AppendSentence(text, next string) string {
 	if text == "" {

@@ -71,10 +71,7 @@ func (c *Core) RecordConflict(ctx context.Context, line lease.Audit) error {
 
 // ConflictDetail is the Detail of a lease.OutcomeConflict that RecordConflict has written to the audit log.
 func ConflictDetail(said, stored string) string {
-	text := lease.AppendSentence("your outcome "+said+" contradicts the stored one, and was refused", stored)
-	text = lease.AppendSentence(text, "that outcome stays, and a retry acts on it")
-	text = lease.AppendSentence(text, "the audit log has your outcome and your text")
-	return lease.AppendSentence(text, "check the provider again, and stop the retry if you are right")
+	return lease.DescribeConflict(said, stored, "the audit log has your outcome and your text")
 }
 
 // UnstoredFinding is a request about a closed scope of which the rules have stored nothing.

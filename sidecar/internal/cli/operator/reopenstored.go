@@ -83,12 +83,16 @@ func selectLastResolved(effects []*pb.ReportedEffect, seenEpoch uint64) (ids []s
 	return ids, last
 }
 
-// hasContradiction reports whether an outcome of a reopening contradicts the stored one.
-func hasContradiction(e *pb.Evidence, checked *pb.CheckedScope) bool {
-	return slices.ContainsFunc(wire.FromResolutions(checked.GetResolutions()), func(said lease.Resolution) bool {
-		stored, isStored := findStoredOutcome(e, said.Effect)
-		return isStored && stored.Contradicts(said)
-	})
+// describeContradiction returns the refusal of the first outcome that contradicts the stored one, or "". It is the
+// text for a contradiction that has not reached the audit log.
+func describeContradiction(e *pb.Evidence, checked *pb.CheckedScope) string {
+	const auditNote = "to put yours into the audit log, repeat the command with an operator's file in --config"
+	for _, said := range wire.FromResolutions(checked.GetResolutions()) {
+		if stored, isStored := findStoredOutcome(e, said.Effect); isStored && stored.Contradicts(said) {
+			return lease.DescribeConflict(string(said.Outcome), stored.String(), auditNote)
+		}
+	}
+	return ""
 }
 
 // describeLateReopening says that the scope is open already, with the first stored outcome that the reopening names.

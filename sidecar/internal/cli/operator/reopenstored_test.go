@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -64,4 +66,28 @@ func TestNameResolvedEffect_OnlyIfNoJobHasFollowed(t *testing.T) {
 			require.Equal(t, !c.isNamed, strings.Contains(said.String(), "--outcome is not recorded"))
 		})
 	}
+}
+
+// oldSidecar is a sidecar of 0.9 that shows a reopenedScope. It resolves nothing without a hold.
+type oldSidecar struct{ pb.LocalServiceClient }
+
+func (oldSidecar) Evidence(ctx context.Context, _ *pb.EvidenceRequest, _ ...grpc.CallOption) (*pb.EvidenceResponse, error) {
+	r, err := reopenedScope{purposes: []lease.Purpose{lease.Work, lease.Reconcile}}.GetEvidence(ctx, nil)
+	return &pb.EvidenceResponse{Evidence: r.GetEvidence()}, err
+}
+
+func (oldSidecar) Resolve(context.Context, *pb.LocalResolveRequest, ...grpc.CallOption) (*pb.LocalResolveResponse, error) {
+	return nil, status.Error(codes.InvalidArgument, "hold key: must be 32 hexadecimal digits")
+}
+
+func TestReopenScope_RefusesContradictionThatItCannotReport(t *testing.T) {
+	t.Parallel()
+	said := &pb.Resolution{Effect: "E1", Outcome: string(effect.Failed), Seen: "no order"}
+	checked := &pb.CheckedScope{Scope: prod, Resolutions: []*pb.Resolution{said}}
+
+	answer, err := sidecarClient{local: oldSidecar{}}.reopenScope(t.Context(), checked, "no order")
+	require.NoError(t, err)
+	require.Equal(t, string(lease.Rejected), answer.GetCode())
+	require.Contains(t, answer.GetDetail(), "your outcome failed contradicts the stored one")
+	require.Contains(t, answer.GetDetail(), "To put yours into the audit log")
 }

@@ -44,9 +44,12 @@ func (c sidecarClient) reopenScope(ctx context.Context, checked *pb.CheckedScope
 	if err != nil {
 		return nil, err
 	}
-	if hasContradiction(e, checked) {
+	if unaudited := describeContradiction(e, checked); unaudited != "" {
 		refused, err := c.local.Resolve(ctx, &pb.LocalResolveRequest{Scope: checked.GetScope(), Resolutions: checked.GetResolutions()})
-		return newRejection(lease.OutcomeConflict, refused.GetDetail()), err
+		if err != nil { // as with a sidecar or an authority of 0.9. The outcome is refused all the same
+			return newRejection(lease.OutcomeConflict, unaudited), nil
+		}
+		return newRejection(lease.OutcomeConflict, refused.GetDetail()), nil
 	}
 	if answer := checkReopening(e, checked); answer != nil {
 		return answer, nil
