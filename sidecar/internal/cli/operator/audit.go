@@ -97,7 +97,11 @@ func writeAuditRows(g *show.Grid, entries []*pb.AuditEntry, jobs *jobFinder, mix
 	}
 	g.Header(withLast("SCOPE", "REASON", "AT", "ACTOR", "ACTION", "NODE", "EPOCH")...)
 	for _, e := range entries {
-		g.Row(withLast(e.GetScope(), e.GetReason(), show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetNode(), formatEpochCell(e.GetEpoch()))...)
+		reason := e.GetReason()
+		if !mixed && strings.Contains(e.GetScope(), "*") { // the freeze of a pattern that covers the scope
+			reason = e.GetScope() + ": " + reason
+		}
+		g.Row(withLast(e.GetScope(), reason, show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetNode(), formatEpochCell(e.GetEpoch()))...)
 		jobs.writeOnce(g, e.GetLease())
 	}
 }
