@@ -225,6 +225,7 @@ func (scripted) ExplainScope(_ context.Context, r *pb.ExplainScopeRequest) (*pb.
 	return &pb.ExplainScopeResponse{
 		Scope:   prod,
 		State:   "owned",
+		Status:  "held",
 		Epoch:   18446744073709551615,
 		Holder:  summary(),
 		Holders: []*pb.Summary{summary()},

@@ -26,6 +26,7 @@ func leftBehind() *pb.Evidence {
 	closed.Checklist = &pb.Checklist{NeedOutcome: []string{e.GetId()}}
 	return &pb.Evidence{
 		Scope:       closed,
+		Status:      "blocked",
 		Holder:      mine,
 		Holders:     []*pb.Lease{mine},
 		Unsettled:   []*pb.Lease{unsettled},

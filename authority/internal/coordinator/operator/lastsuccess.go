@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -45,16 +44,9 @@ func (c *Coordinator) ReadLastWork(ctx context.Context, p access.Operator, rec l
 	return work[rec.Scope], err
 }
 
-// SummarizeForNode returns the status of a scope of the node's tenants, and what is live there.
-func (c *Coordinator) SummarizeForNode(ctx context.Context, node string, tenants []string, s scope.Scope) (ScopeStatus, LastWork, error) {
-	set, err := c.readScopes(ctx, queryOneScope(s, coordinator.MostAhead))
-	if err != nil {
-		return "", LastWork{}, err
-	}
-	f := set.Of(s)
-	status, _ := f.DeriveStatus()
-	work, err := c.ReadLastWork(ctx, nodeAsReader(node, tenants), f.Record)
-	return status, work, err
+// ReadLastWorkForNode is ReadLastWork for a scope of the node's tenants.
+func (c *Coordinator) ReadLastWorkForNode(ctx context.Context, node string, tenants []string, rec lease.Record) (LastWork, error) {
+	return c.ReadLastWork(ctx, nodeAsReader(node, tenants), rec)
 }
 
 // selectLastWork takes the result of store.Summaries.LastJobs.

@@ -108,6 +108,17 @@ func (c *Coordinator) readScopes(ctx context.Context, q scopeQuery) (*ScopeSet, 
 	return set, c.addDeviceFacts(ctx, set, q)
 }
 
+// ReadStatus returns the status of one scope. It checks no rights.
+func (c *Coordinator) ReadStatus(ctx context.Context, s scope.Scope) (ScopeStatus, error) {
+	set, err := c.readScopes(ctx, queryOneScope(s, coordinator.MostAhead))
+	if err != nil {
+		return "", err
+	}
+	f := set.Of(s)
+	status, _ := f.DeriveStatus()
+	return status, nil
+}
+
 // readRowsOfOne reads no row of another scope, because each waiting job can ask for it.
 func (c *Coordinator) readRowsOfOne(ctx context.Context, q scopeQuery) (rows store.Survey, err error) {
 	s := q.scopes[0]

@@ -99,7 +99,11 @@ func ReadEvidence(ctx context.Context, c *nodes.Coordinator, judge *operator.Coo
 	if closure != nil && !closure.Last.Unsettled { // only operators see the history of a scope
 		closure.Last = lease.Lease{}
 	}
-	status, work, err := judge.SummarizeForNode(ctx, caller.Node, caller.Tenants, left.Record.Scope)
+	status, err := judge.ReadStatus(ctx, left.Record.Scope)
+	if err != nil {
+		return nil, err
+	}
+	work, err := judge.ReadLastWorkForNode(ctx, caller.Node, caller.Tenants, left.Record)
 	if err != nil {
 		return nil, err
 	}
