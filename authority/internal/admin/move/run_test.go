@@ -312,7 +312,7 @@ func TestRun_MigratesAMarkedFile(t *testing.T) {
 	t.Parallel()
 	in := newInstallation(t)
 	in.moveAndKill("before the commit")
-	in.execInFile(`ALTER TABLE lease DROP COLUMN marks; DELETE FROM goose_db_version WHERE version_id = 25`)
+	in.execInFile(`DROP INDEX lease_ended_job; ALTER TABLE lease DROP COLUMN marks; DELETE FROM goose_db_version WHERE version_id = 25`)
 	in.mustMove()
 	in.requireCleanRestart()
 }
