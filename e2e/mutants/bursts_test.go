@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // burstGuards keep the shortcuts for a burst of grants from changing a decision.
 func burstGuards() []mutant {
 	const (
@@ -36,8 +34,4 @@ func burstGuards() []mutant {
 		{"an index does not count ended leases", index, "delete(x.byID, l.ID)", "", setLimit},
 		{"a granted device leaves the offer", decider + "deviceoffer.go", "offer.isTaken[d] = !s.mayHaveRoom(f, d)\n\t}\n\tif isCurrent", "_ = d\n\t}\n\tif isCurrent", devices},
 	}
-}
-
-func TestEveryMutantOfBurstsIsKilled(t *testing.T) {
-	build(t, burstGuards()).killAll(t, burstGuards())
 }

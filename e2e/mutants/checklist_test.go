@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // checklistGuards keep a reopening from leaving out an effect that decides something, or that its caller
 // cannot have seen (DESIGN 5.9).
 func checklistGuards() []mutant {
@@ -21,9 +19,4 @@ func checklistGuards() []mutant {
 		{"I6: the advised command names a node that has not reported", checklist, "if awaitsNode && !r.Forgotten {", "if awaitsNode && false {", checklistTests},
 		{"I6: a reopening without a node leaves out no effect", "authority/internal/coordinator/operator/reconcile.go", " || len(r.Without) > 0", "", "./authority/internal/rpc -run=FromBeforeTheReport"},
 	}
-}
-
-func TestEveryChecklistGuardIsNeeded(t *testing.T) {
-	list := checklistGuards()
-	build(t, list).killAll(t, list)
 }

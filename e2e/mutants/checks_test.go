@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // checkGuards decide when the check of a job runs, and what it records (DESIGN 5.9).
 func checkGuards() []mutant {
 	const rule, observation = "authority/internal/engine/decide/check.go", "shared/lease/evidence.go"
@@ -12,8 +10,4 @@ func checkGuards() []mutant {
 		{"I7: the silence of a check settles no key", observation, `if said.Outcome == effect.Unknown && e.Effect.Key != "" {`, "if false {", storyBreaks("check-finds-a-killed-build", "I7")},
 		{"FC-38: a success that a check finds records its ordinal", observation, "if !hasSucceeded ||", "if true || !hasSucceeded ||", storyBreaks("check-finds-a-killed-build", "acknowledged")},
 	}
-}
-
-func TestEveryMutantOfChecksIsKilled(t *testing.T) {
-	build(t, checkGuards()).killAll(t, checkGuards())
 }

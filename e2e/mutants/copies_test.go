@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // copyGuards keep datagrams, and data that waits for a provider, behind the gate.
 func copyGuards() []mutant {
 	const (
@@ -20,8 +18,4 @@ func copyGuards() []mutant {
 			"return providerStillOpen, c.lingered.Load()", "return providerClosed, c.lingered.Load()", test + "TestReset_OfAJob"},
 		{"a reset waits for a response", resets, "c.observer.awaitResponse()", "", test + "TestReset_WaitsFor"},
 	}
-}
-
-func TestEveryMutantOfCopiesIsKilled(t *testing.T) {
-	build(t, copyGuards()).killAll(t, copyGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // coverGuards let a node account for a lease that was granted without a claim (DESIGN 3, Session 6).
 func coverGuards() []mutant {
 	const covered = "sidecar/node/claims.go"
@@ -12,9 +10,4 @@ func coverGuards() []mutant {
 		{"a covered grant names the policy", "authority/internal/coordinator/nodes/acquire.go", "p.namesPolicy = r.Covered", "", story("grace-keeps-response")},
 		{"a request in a queue is not covered", "authority/internal/engine/decide/queue.go", "w.Covered = false", "", storyBreaks("power-cut-in-the-queue", "account")},
 	}
-}
-
-func TestEveryMutantOfCoversIsKilled(t *testing.T) {
-	list := coverGuards()
-	build(t, list).killAll(t, list)
 }

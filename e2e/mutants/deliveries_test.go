@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // deliveryGuards deliver what a job has sent before its release, or fail the job.
 func deliveryGuards() []mutant {
 	const (
@@ -21,8 +19,4 @@ func deliveryGuards() []mutant {
 		{"a cut fails its job", inEgress + "transfer.go", "if u.Meter.HasDropped() {", "if false {", egressTests + "TestHangUp_Resets"},
 		{"a relay that drops data fails its job", inFlush, "n.relay.findDrop(selects); hasDropped {", "n.relay.findDrop(selects); hasDropped && false {", drainTests},
 	}
-}
-
-func TestEveryMutantOfDeliveriesIsKilled(t *testing.T) {
-	build(t, deliveryGuards()).killAll(t, deliveryGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // endingGuards decide whether the end of a job leaves its scope free.
 func endingGuards() []mutant {
 	const (
@@ -62,8 +60,4 @@ func endingGuards() []mutant {
 		{"a cancel that the journal may have forgotten blocks", storedReleases, "> maxCancelAge }", "> 2*maxCancelAge }", storedReleaseTests},
 		{"a kept cancel is on disk before its release", storedReleases, "k.Effects.Flush(context.Background()); err != nil {", "k.Effects.Flush(context.Background()); err != nil && false {", storedReleaseTests},
 	}
-}
-
-func TestEveryMutantOfEndingsIsKilled(t *testing.T) {
-	build(t, endingGuards()).killAll(t, endingGuards())
 }

@@ -2,7 +2,6 @@ package mutants_test
 
 import (
 	"slices"
-	"testing"
 )
 
 // acknowledgedGuards keep what a job or an operator was told.
@@ -44,8 +43,4 @@ func acknowledgedGuards() []mutant {
 func featureGuards() []mutant {
 	return slices.Concat(departureRules(), arrivalRules(), deadlockGuards(), acknowledgedGuards(), recoveryRules(), restrictionRules(), reclaimRules(),
 		clockStepRules(), deviceRules(), unseenScopeRules(), restoreRules(), loweringRules(), startedOrdinalRules(), replayedRowRules(), delegationRules())
-}
-
-func TestEveryMutantWhereFeaturesMeetIsKilled(t *testing.T) {
-	build(t, featureGuards()).killAll(t, featureGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // fenceGuards tie a call to every lease of its job (DESIGN 4.10), and choose its provider.
 func fenceGuards() []mutant {
 	const (
@@ -75,8 +73,4 @@ func fenceGuards() []mutant {
 		{"a client of another machine does not look local", "sidecar/internal/confine/inbound.go", "machine.isLocal(f.from.Addr())", "true", command + "TestFence_ShowsAServer"},
 		{"a refused sudo fails the run", run + "commandend.go", " || end.wasSudoRefused:", ":", command + "TestFence_FailsARun"},
 	}
-}
-
-func TestEveryMutantOfTheFenceIsKilled(t *testing.T) {
-	build(t, fenceGuards()).killAll(t, fenceGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // graceGuards let a paused command outlast its hard deadline (DESIGN 4.9).
 func graceGuards() []mutant {
 	const suspension, rule = "sidecar/node/suspension.go", "shared/lease/grace.go"
@@ -71,16 +69,4 @@ func consoleGuards() []mutant {
 		{"a reset waits after a takeover", rule, "d == nil || d.Last.Action != domain.TakenOver", "d == nil || d.Last.Action == domain.TakenOver", storyBreaks("console-delays-the-reset-after-a-takeover", "I5")},
 		{"a reset ends no neighbour in its grace", "shared/lease/grace.go", " && p.heldConnectionTime(l, s) == 0", "", story("console-of-a-pool-outlasts-the-reset-of-a-neighbour")},
 	}
-}
-
-func TestEveryMutantOfConsolesIsKilled(t *testing.T) {
-	build(t, consoleGuards()).killAll(t, consoleGuards())
-}
-
-func TestEveryMutantOfGatedHoldsIsKilled(t *testing.T) {
-	build(t, gatedGuards()).killAll(t, gatedGuards())
-}
-
-func TestEveryMutantOfTheGraceIsKilled(t *testing.T) {
-	build(t, graceGuards()).killAll(t, graceGuards())
 }

@@ -2,7 +2,6 @@ package mutants_test
 
 import (
 	"slices"
-	"testing"
 )
 
 const (
@@ -240,8 +239,4 @@ func dueReportGuards() []mutant {
 		{"the wait for a report ends", "authority/internal/engine/decide/timedblock.go", "return by, true", "return by, false", storyBreaks("waiter-fails-without-a-report", "expect")},
 		{"nobody waits for a report that cannot help", rule, "case !isDue && !l.IsReopenScheduled():", "case false:", unit},
 	}
-}
-
-func TestEveryMutantOfInterruptionsIsKilled(t *testing.T) {
-	build(t, interruptionGuards()).killAll(t, interruptionGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // jobGuards keep the jobs of a machine apart, and the leases and keys of one job together (DESIGN 3,
 // Request 6; 4.9).
 func jobGuards() []mutant {
@@ -31,9 +29,4 @@ func jobGuards() []mutant {
 		{"a hold without a report of its pause is lost", suspension, "n.timers.set(nil, checkPaused, n.fromNow(wait))", "", node + " -run=TestASidecarThatMissedTheDeadline"},
 		{"a key stays in progress for the grace", "shared/idempotency/find.go", " + owner.LongestGrace()", "", storyBreaks("grace-key-inside", "acknowledged")},
 	}
-}
-
-// leftoverGuards let what is ended after a failed command count as at a cancel.
-func TestEveryMutantOfJobsIsKilled(t *testing.T) {
-	build(t, jobGuards()).killAll(t, jobGuards())
 }

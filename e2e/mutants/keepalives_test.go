@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // keepAliveGuards end the holds of a frozen client, and no others.
 func keepAliveGuards() []mutant {
 	const clients = "sidecar/node/clients.go"
@@ -49,8 +47,4 @@ func keepAliveGuards() []mutant {
 		{"a client does not ask during work", deadline, " && !g.h.hasWork()", "", afterPause},
 		{"a client does not ask after an end time", deadline, " || hasReachedEnd", " || hasReachedEnd && false", afterPause},
 	}
-}
-
-func TestEveryMutantOfKeepAlivesIsKilled(t *testing.T) {
-	build(t, keepAliveGuards()).killAll(t, keepAliveGuards())
 }

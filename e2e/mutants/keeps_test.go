@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // keptFailureGuards let only an ordinary failure keep a scope, and only if its job has asked for that.
 func keptFailureGuards() []mutant {
 	const (
@@ -18,8 +16,4 @@ func keptFailureGuards() []mutant {
 		{"the keep of a failed job has no ordinal", "shared/lease/keepmaker.go", "l.Ordinal = 0", "", keep},
 		{"a keep names its maker", "shared/lease/keepmaker.go", "l.Marks = l.Marks.with(markKeptBy, job.Holder.String())", "", keep},
 	}
-}
-
-func TestEveryMutantOfAKeepDespiteAFailureIsKilled(t *testing.T) {
-	build(t, keptFailureGuards()).killAll(t, keptFailureGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // lateWriterGuards notice a connection or an open port that outlasts its hold.
 func lateWriterGuards() []mutant {
 	const (
@@ -19,9 +17,4 @@ func lateWriterGuards() []mutant {
 		{"I5: a port is covered before the last search", "sidecar/internal/process/portguard/guard.go", "g.updateRuns()\n\treturn g.searchOnce", "return g.searchOnce",
 			"./sidecar/internal/process/portguard -run=TestSearch_FindsAJob"},
 	}
-}
-
-func TestEveryLateWriterGuardIsNeeded(t *testing.T) {
-	list := lateWriterGuards()
-	build(t, list).killAll(t, list)
 }

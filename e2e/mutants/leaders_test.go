@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // leaderGuards keep the children and the old work of a controller from a later hold.
 func leaderGuards() []mutant {
 	const (
@@ -26,8 +24,4 @@ func leaderGuards() []mutant {
 		{"a restart forgets no lost term", dir + "statefile.go", "if !l.resumed {\n\t\te.restoreFormer(l)", "if !l.resumed {", run + "TestRecovery_GivesUp"},
 		{"a write of the lost term is a recovery", former, "lost.acquireTime == w.acquireTime", "false", run + "TestRecovery_GivesUp"},
 	}
-}
-
-func TestEveryMutantOfLeadersIsKilled(t *testing.T) {
-	build(t, leaderGuards()).killAll(t, leaderGuards())
 }

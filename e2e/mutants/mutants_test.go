@@ -2,6 +2,7 @@ package mutants_test
 
 import (
 	"cmp"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,27 +45,17 @@ func TestPrograms_HaveDistinctNames(t *testing.T) {
 
 // everyMutant has a guard once for each test that must find it.
 func everyMutant() []mutant {
-	return slices.Concat(
-		all(), core(), featureGuards(), graceGuards(), restartGuards(), gatedGuards(), keepAliveGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(), stopRules(),
-		sharedIntentGuards(),
-		burstGuards(),
-		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
-		timedBlockGuards(), interruptionGuards(), renewalGuards(), stepStopGuards(), sharedGuards(), remoteGuards(),
-		sharedKeepGuards(),
+	list := slices.Concat(
+		all(), core(),
+		containerGuards(), otherUserGuards(),
 		pauseGuards(), falseAlarmGuards(),
-		placeGuards(),
-		storeGuards(),
-		endingGuards(),
-		deliveryGuards(),
-		statusGuards(),
-		stepGuards(), successGuards(),
-		lateWriterGuards(),
-		checklistGuards(),
-		keptFailureGuards(),
-		proofGuards(),
-		copyGuards(),
-		consoleGuards(),
+		siteRules(), furtherSiteRules(), snapshotRules(),
 	)
+	topics := listTopics()
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
+		list = append(list, topics[name]...)
+	}
+	return list
 }
 
 // listGuards returns each guard once.

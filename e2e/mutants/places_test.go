@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // placeGuards keep a command from using an installation that its user did not mean.
 func placeGuards() []mutant {
 	const (
@@ -15,8 +13,4 @@ func placeGuards() []mutant {
 		{"a dev sidecar is not linked beside a team", "shared/host/defaultpath/publish.go", "if p.isHiddenDevSocket(socket) {", "if false {",
 			"./shared/host/defaultpath -run=TestPublish_LinksNoDevSidecar"},
 	}
-}
-
-func TestEveryMutantOfPlacesIsKilled(t *testing.T) {
-	build(t, placeGuards()).killAll(t, placeGuards())
 }

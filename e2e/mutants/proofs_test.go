@@ -2,7 +2,6 @@ package mutants_test
 
 import (
 	"slices"
-	"testing"
 )
 
 // proofGuards decide whether a confined job cannot have written (DESIGN 5.9).
@@ -81,8 +80,4 @@ func proofGuardsOfRuns() []mutant {
 		{"a SIGPIPE without a reader is a kill", "sidecar/internal/cli/run/commandend.go", "return !e.isOutputRead", "return false", command + "TestSIGPIPE_"},
 		{"a SIGPIPE that is a kill is an interruption", "sidecar/node/interruptions.go", "return e.Killed", "return false", nodeTest + "TestInterruption_IsReported"},
 	}
-}
-
-func TestEveryMutantOfProofsIsKilled(t *testing.T) {
-	build(t, proofGuards()).killAll(t, proofGuards())
 }

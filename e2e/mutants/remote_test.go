@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // remoteGuards keep a scope until a command on another machine has ended.
 func remoteGuards() []mutant {
 	const (
@@ -23,8 +21,4 @@ func remoteGuards() []mutant {
 		{"a shorter permit may not have arrived", server, "max(latestKillAt, given.killAt)", "given.killAt", "./sidecar/internal/cli/wrap -run=TestWatchRemote_"},
 		{"a job counts a slow clock", "sidecar/internal/cli/via/command.go", "p.KillAfter/100*usablePercent", "p.KillAfter", "./sidecar/internal/cli/via -run=TestCommand_EndsWithItsPermit"},
 	}
-}
-
-func TestEveryMutantOfRemoteCommandsIsKilled(t *testing.T) {
-	build(t, remoteGuards()).killAll(t, remoteGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // renewalGuards end a lease with its job, and keep it for a job that lives (DESIGN 4.12).
 func renewalGuards() []mutant {
 	const (
@@ -58,12 +56,4 @@ func stepStopGuards() []mutant {
 		{"two helpers send one TERM", helpers, "slices.Concat(o.Signalled, h.listFound(job))", "slices.Concat(o.Signalled)", helperTests + "SendsOneTerm"},
 		{"a restart loses no stop by a helper", helpers, " || slices.Contains(search.Known, unseenStep)", "", helperTests + "StopsTheStepAfter"},
 	}
-}
-
-func TestEveryMutantOfStepStopsIsKilled(t *testing.T) {
-	build(t, stepStopGuards()).killAll(t, stepStopGuards())
-}
-
-func TestEveryMutantOfRenewalsIsKilled(t *testing.T) {
-	build(t, renewalGuards()).killAll(t, renewalGuards())
 }

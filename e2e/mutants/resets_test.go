@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // resetGuards keep a device that has a hook closed until it is reset (FC-82).
 func resetGuards() []mutant {
 	const (
@@ -49,8 +47,4 @@ func resetGuards() []mutant {
 		{"a touch of a listed name needs a reset", unlisted, " || isTouched", " || isTouched && false", storyBreaks("unlisted-name-is-touched-while-it-is-listed", "FC-82")},
 		{"a force-release gives an unlisted name no hook", unlisted, "if a.Verb == VerbForceRelease {", "if false {", storyBreaks("unlisted-name-is-force-released", "expect")},
 	}
-}
-
-func TestEveryMutantOfResetsIsKilled(t *testing.T) {
-	build(t, resetGuards()).killAll(t, resetGuards())
 }

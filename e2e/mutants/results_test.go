@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // successGuards keep a cancelled command, or a lost lease, from counting as a success.
 func successGuards() []mutant {
 	const (
@@ -54,12 +52,4 @@ func leftoverGuards() []mutant {
 		{"only a confined job has all connections fenced", leftover + "fence.go", "return f.HasOwnNetwork && ", "return ", inspects + "TestCoversTCP"},
 		{"a connection inside the job is not fenced", leftover + "fence.go", " && !staysInJob(c, listeners)", "", inspects + "TestCoversTCP"},
 	}
-}
-
-func TestEveryMutantOfSuccessesIsKilled(t *testing.T) {
-	build(t, successGuards()).killAll(t, successGuards())
-}
-
-func TestEveryMutantOfLeftoversIsKilled(t *testing.T) {
-	build(t, leftoverGuards()).killAll(t, leftoverGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // sharedGuards keep shared leases apart from ordinary ones, and let them end without a trace.
 func sharedGuards() []mutant {
 	const (
@@ -74,12 +72,4 @@ func sharedKeepGuards() []mutant {
 		{"a parked set can deadlock with a keep", search, " && w.ParkedFor != lease.ScopeKept", "", ring},
 		{"a test does not deadlock with its keep", search, "isOrdinary && !l.KeptFor(w.Lineage)", "isOrdinary", ring},
 	}
-}
-
-func TestEveryMutantOfSharedLeasesIsKilled(t *testing.T) {
-	build(t, sharedGuards()).killAll(t, sharedGuards())
-}
-
-func TestEveryMutantOfSharedLeasesAndKeepsIsKilled(t *testing.T) {
-	build(t, sharedKeepGuards()).killAll(t, sharedKeepGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // sharedIntentGuards let connections share a sync, and lose none of them (I4).
 func sharedIntentGuards() []mutant {
 	const (
@@ -27,8 +25,4 @@ func sharedIntentGuards() []mutant {
 		{"the note of another user is no proof", "sidecar/journal/endnote.go", "if !isOwn || ", "if !isOwn && false || ", journal + "TestI4_ASharedIntentCounts"},
 		{"an orderly stop leaves no shared intent", "sidecar/journal/writer.go", "j.endSharedIntents(j.sharing.EndAll)", "", journal + "TestASharedIntentLeavesNothing"},
 	}
-}
-
-func TestEveryMutantOfSharedIntentsIsKilled(t *testing.T) {
-	build(t, sharedIntentGuards()).killAll(t, sharedIntentGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // statusGuards plant one change in the status function. Each view has to show it.
 func statusGuards() (all []mutant) {
 	for _, view := range []string{"explain", "runner", "scopes", "devices", "doctor", "first-page", "waiting-page", "scope-page"} {
@@ -14,8 +12,4 @@ func statusGuards() (all []mutant) {
 		})
 	}
 	return all
-}
-
-func TestEveryMutantOfTheStatusIsKilled(t *testing.T) {
-	build(t, statusGuards()).killAll(t, statusGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // stepGuards keep a step from being repeated beside its own unknown attempt.
 func stepGuards() []mutant {
 	const (
@@ -34,8 +32,4 @@ func stepGuards() []mutant {
 		{"the success of a step judges no cut stream", inJournal, " && r.isJudgedByStep():", ":", endTests},
 		{"only a cancel ties an older stream to a step", inJournal, `case result.Interruption != "" && `, "case ", endTests},
 	}
-}
-
-func TestEveryMutantOfStepsIsKilled(t *testing.T) {
-	build(t, stepGuards()).killAll(t, stepGuards())
 }

@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // stopRules keep the order of the jobs that a stop of the sidecar holds back, and limit what that stop cuts.
 func stopRules() []mutant {
 	const (
@@ -24,8 +22,4 @@ func stopRules() []mutant {
 		{"a stop waits for the device of a job", work, "h.Job.IsLoan()", "(h.Job.IsLoan() || true)", endless},
 		{"a read-only connection hides no write", work, " && c.IsFenced", "", endless},
 	}
-}
-
-func TestEveryMutantOfStopsIsKilled(t *testing.T) {
-	build(t, stopRules()).killAll(t, stopRules())
 }

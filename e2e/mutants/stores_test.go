@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // storeGuards are duties of every store. The conformance suite alone must notice that one is missing.
 func storeGuards() []mutant {
 	const (
@@ -26,8 +24,4 @@ func storeGuards() []mutant {
 		{"a replica that is behind reads no lease set", "authority/store/memory/reads.go", "return c.checkMayServe()", "return nil", suite + "behind"},
 		{"a replica that is behind reads no sites", "authority/store/memory/sites.go", "return c.checkCommits()", "return nil", suite + "behind"},
 	}
-}
-
-func TestEveryMutantOfTheStoreIsKilled(t *testing.T) {
-	build(t, storeGuards()).killAll(t, storeGuards())
 }

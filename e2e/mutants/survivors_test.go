@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // survivorGuards keep a scope from the next holder while a process of the former one lives (DESIGN 3, Session 7).
 func survivorGuards() []mutant {
 	const survivors, settle = "sidecar/node/survivors.go", "shared/lease/settle.go"
@@ -18,9 +16,4 @@ func survivorGuards() []mutant {
 		{"I5: a process that cannot be read is not gone", "sidecar/internal/process/observe/process.go", "if errors.Is(unix.Kill(pid, 0), unix.ESRCH) {", "if true {", "./sidecar/internal/process/observe -run=Hidden"},
 		{"I5: a call is in flight until its send queue is empty", "sidecar/internal/egress/proxy/send.go", "if !egress.HasUnackedBytes(s.conn.raw) {", "if true {", egress + "/proxy -run=SendQueue"},
 	}
-}
-
-func TestEverySurvivorGuardIsNeeded(t *testing.T) {
-	list := survivorGuards()
-	build(t, list).killAll(t, list)
 }

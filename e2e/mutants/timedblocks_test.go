@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // timedBlockGuards are the conditions under which a block ends by itself (DESIGN 5.9).
 func timedBlockGuards() []mutant {
 	const (
@@ -50,8 +48,4 @@ func timedBlockGuards() []mutant {
 		{"a job that is not patient waits for the check of a timed block", queue, " || s.buildCase(Action{Scope: sc}).IsCheckingTimedBlock()", "", sweeper + "TestAcquire_WaitsForTheCheck"},
 		{"a request finds the leases of a timed block", queue, ":= rec.State == lease.Blocked && ", ":= false && ", sweeper + "TestAcquire_WaitsForATimedBlock"},
 	}
-}
-
-func TestEveryMutantOfTimedBlocksIsKilled(t *testing.T) {
-	build(t, timedBlockGuards()).killAll(t, timedBlockGuards())
 }
