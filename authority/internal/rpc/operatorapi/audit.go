@@ -7,11 +7,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
-	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/transport/wire"
@@ -19,10 +17,6 @@ import (
 
 // ListAudit implements the service.
 func (s *ConcurrencyService) ListAudit(ctx context.Context, r *pb.ListAuditRequest) (*pb.ListAuditResponse, error) {
-	p, err := access.OperatorOf(ctx)
-	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
 	q := operator.AuditQuery{
 		Scope:   r.GetScope(),
 		By:      store.Actors(r.GetBy()),
@@ -32,15 +26,16 @@ func (s *ConcurrencyService) ListAudit(ctx context.Context, r *pb.ListAuditReque
 		Search:  r.GetQ(),
 		Page:    toHistoryPageRequest(r),
 	}
+	var err error
 	if q.Since, err = parseOptionalTime("since", r.GetSince()); err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	if q.Until, err = parseOptionalTime("until", r.GetUntil()); err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
-	lines, err := s.Coordinator.Audit(ctx, p, q)
+	lines, err := s.Coordinator.Audit(ctx, callerOf(ctx), q)
 	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	out := &pb.ListAuditResponse{NextPageToken: lines.Next, Total: int32(lines.Total), MoreThanTotal: lines.Total >= operator.MaxAuditTotal}
 	for _, l := range lines.Rows {
@@ -66,13 +61,9 @@ type AuditService struct {
 
 // VerifyAudit implements the service.
 func (s *AuditService) VerifyAudit(ctx context.Context, r *pb.VerifyAuditRequest) (*pb.VerifyAuditResponse, error) {
-	p, err := access.OperatorOf(ctx)
+	v, err := s.Coordinator.VerifyAudit(ctx, callerOf(ctx), r.GetHead(), r.GetPageToken())
 	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	v, err := s.Coordinator.VerifyAudit(ctx, p, r.GetHead(), r.GetPageToken())
-	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	out := &pb.VerifyAuditResponse{
 		Intact:         v.Intact(),

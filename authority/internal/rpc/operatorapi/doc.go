@@ -5,7 +5,8 @@
 //
 // # Guarantees
 //
-//   - The bearer token identifies the caller, never a field.
+//   - The bearer token identifies the caller, never a field. Every call but the enrollment needs
+//     one (TestOperatorAPI_RefusesEveryCallWithoutAToken).
 //   - A request with a part that this version does not know is rejected, unless that part changes
 //     no decision (TestADecisionOfANewerCommandLineIsRefused).
 //   - In JSON a change is identified by its command_id or by the header Idempotency-Key

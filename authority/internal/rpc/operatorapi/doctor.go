@@ -5,10 +5,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
-	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/transport/wire"
 )
@@ -21,16 +19,12 @@ type DoctorService struct {
 
 // RunChecks implements pb.DoctorServiceServer.
 func (s *DoctorService) RunChecks(ctx context.Context, r *pb.RunChecksRequest) (*pb.RunChecksResponse, error) {
-	p, err := access.OperatorOf(ctx)
-	if err == nil {
-		err = input.CheckOptionalName("software", r.GetSoftware())
+	if err := input.CheckOptionalName("software", r.GetSoftware()); err != nil {
+		return nil, err
 	}
+	report, err := s.Doctor.Fresh(ctx, callerOf(ctx))
 	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	report, err := s.Doctor.Fresh(ctx, p)
-	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	report = report.WithCommand(r.GetSoftware())
 	out := &pb.RunChecksResponse{CheckedAt: wire.ToTime(report.At), Severity: report.Severity.String(), Store: toStoreState(report.Store)}

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
@@ -19,13 +18,9 @@ import (
 
 // ListNodes implements the service.
 func (s *ConcurrencyService) ListNodes(ctx context.Context, r *pb.ListNodesRequest) (*pb.ListNodesResponse, error) {
-	p, err := access.OperatorOf(ctx)
+	list, err := s.Coordinator.FleetPage(ctx, callerOf(ctx), operator.NodeQuery{Search: r.GetQ(), Page: toPageRequest(r)})
 	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	list, err := s.Coordinator.FleetPage(ctx, p, operator.NodeQuery{Search: r.GetQ(), Page: toPageRequest(r)})
-	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	out := &pb.ListNodesResponse{NextPageToken: list.Next, Total: int32(list.Total)}
 	for _, n := range list.Rows {
@@ -68,38 +63,24 @@ func toNode(n operator.NodeRow, now time.Time) *pb.Node {
 
 // RevokeNode implements the service.
 func (s *ConcurrencyService) RevokeNode(ctx context.Context, r *pb.RevokeNodeRequest) (*pb.RevokeNodeResponse, error) {
-	p, err := access.OperatorOf(ctx)
+	left, err := s.Coordinator.RevokeNode(ctx, callerOf(ctx), operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
 	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	left, err := s.Coordinator.RevokeNode(ctx, p, operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
-	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	return &pb.RevokeNodeResponse{Leases: int32(left.Leases), SilentIn: durationpb.New(left.SilentIn), TwoPersonScopes: s.Coordinator.ScopesNeedingApproval(left.Scopes())}, nil
 }
 
 // RestoreNode implements the service.
 func (s *ConcurrencyService) RestoreNode(ctx context.Context, r *pb.RestoreNodeRequest) (*pb.RestoreNodeResponse, error) {
-	p, err := access.OperatorOf(ctx)
-	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	if err := s.Coordinator.RestoreNode(ctx, p, operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()}); err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	return &pb.RestoreNodeResponse{}, nil
+	decision := operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()}
+	return &pb.RestoreNodeResponse{}, s.Coordinator.RestoreNode(ctx, callerOf(ctx), decision)
 }
 
 // RemoveNode implements the service.
 func (s *ConcurrencyService) RemoveNode(ctx context.Context, r *pb.RemoveNodeRequest) (*pb.RemoveNodeResponse, error) {
-	p, err := access.OperatorOf(ctx)
+	left, err := s.Coordinator.RemoveNode(ctx, callerOf(ctx), operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
 	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	left, err := s.Coordinator.RemoveNode(ctx, p, operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
-	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	return &pb.RemoveNodeResponse{Leases: int32(left.Leases), SilentIn: durationpb.New(left.SilentIn)}, nil
 }
@@ -117,26 +98,18 @@ func (e JoinEndpoint) toProto() *pb.JoinEndpoint {
 
 // CreateJoinToken implements the service.
 func (s *ConcurrencyService) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
-	p, err := access.OperatorOf(ctx)
+	token, fingerprint, err := s.Coordinator.CreateJoinTokenForNodes(ctx, callerOf(ctx), r.GetTenants(), r.GetNodes(), int(r.GetUses()), r.GetValidFor().AsDuration())
 	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	token, fingerprint, err := s.Coordinator.CreateJoinTokenForNodes(ctx, p, r.GetTenants(), r.GetNodes(), int(r.GetUses()), r.GetValidFor().AsDuration())
-	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	return &pb.CreateJoinTokenResponse{Token: token, Fingerprint: fingerprint, Endpoint: s.JoinEndpoint().toProto()}, nil
 }
 
 // ListJoinTokens implements the service.
 func (s *ConcurrencyService) ListJoinTokens(ctx context.Context, r *pb.ListJoinTokensRequest) (*pb.ListJoinTokensResponse, error) {
-	p, err := access.OperatorOf(ctx)
+	list, err := s.Coordinator.JoinTokenPage(ctx, callerOf(ctx), toPageRequest(r))
 	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	list, err := s.Coordinator.JoinTokenPage(ctx, p, toPageRequest(r))
-	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	out := &pb.ListJoinTokensResponse{NextPageToken: list.Next, Total: int32(list.Total)}
 	for _, t := range list.Rows {
@@ -155,14 +128,7 @@ func (s *ConcurrencyService) ListJoinTokens(ctx context.Context, r *pb.ListJoinT
 
 // RevokeJoinToken implements the service.
 func (s *ConcurrencyService) RevokeJoinToken(ctx context.Context, r *pb.RevokeJoinTokenRequest) (*pb.RevokeJoinTokenResponse, error) {
-	p, err := access.OperatorOf(ctx)
-	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	if err := s.Coordinator.RevokeJoinToken(ctx, p, r.GetFingerprint()); err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	return &pb.RevokeJoinTokenResponse{}, nil
+	return &pb.RevokeJoinTokenResponse{}, s.Coordinator.RevokeJoinToken(ctx, callerOf(ctx), r.GetFingerprint())
 }
 
 // EnrollmentService implements pb.EnrollmentServiceServer; the token in the request is the proof.
@@ -182,7 +148,7 @@ func (s *EnrollmentService) Enroll(ctx context.Context, r *pb.EnrollRequest) (*p
 	}
 	got, err := s.Coordinator.Enroll(ctx, r.GetToken(), r.GetNode(), r.GetCsrDer(), r.GetOneJob())
 	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	return &pb.EnrollResponse{CertificateChainDer: got.Chain, CaDer: got.Roots, Site: s.Site}, nil
 }
@@ -195,13 +161,9 @@ type DeviceService struct {
 
 // ListDevices implements the service.
 func (s *DeviceService) ListDevices(ctx context.Context, r *pb.ListDevicesRequest) (*pb.ListDevicesResponse, error) {
-	p, err := access.OperatorOf(ctx)
+	found, err := s.Coordinator.Devices(ctx, callerOf(ctx), rpc.FromListDevicesRequest(r))
 	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	found, err := s.Coordinator.Devices(ctx, p, rpc.FromListDevicesRequest(r))
-	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	return rpc.ToListDevicesResponse(found, s.Coordinator.StoreNow()), nil
 }

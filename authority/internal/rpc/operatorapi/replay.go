@@ -3,8 +3,10 @@ package operatorapi
 import (
 	"context"
 	"net/http"
+	"path"
 	"sync"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -77,12 +79,8 @@ func (k *idempotencyKeyHandler) clearRunning(id string) {
 const reasonKeyMissing lease.Reason = "key-missing"
 
 func callerAndCommandID(ctx context.Context, r interface{ GetCommandId() string }) (access.Operator, string, error) {
-	p, err := access.OperatorOf(ctx)
-	if err != nil {
-		return p, "", rpc.ToStatus(err)
-	}
 	id, err := resolveCommandID(ctx, r.GetCommandId())
-	return p, id, err
+	return callerOf(ctx), id, err
 }
 
 // resolveCommandID requires exactly one of command_id and the idempotency key.
@@ -90,7 +88,7 @@ func resolveCommandID(ctx context.Context, given string) (string, error) {
 	key, _ := ctx.Value(keyInContext{}).(string)
 	switch {
 	case key != "" && given != "":
-		return "", rpc.ToStatus(&input.Error{Field: "command_id", Value: given, Problem: "must be absent when the header " + idempotency.Header + " is given"})
+		return "", &input.Error{Field: "command_id", Value: given, Problem: "must be absent when the header " + idempotency.Header + " is given"}
 	case key != "":
 		return coordinator.KeyCommandID(key), nil
 	case given != "":
@@ -109,114 +107,67 @@ type commandRequest interface {
 	GetCommandId() string
 }
 
+// newStoredResponse returns an empty response for a call that changes something without a transaction of the
+// engine, and so has to store its response itself. It returns nil for every other call.
+func newStoredResponse(method string) proto.Message {
+	switch method {
+	case pb.ConcurrencyService_CreateJoinToken_FullMethodName:
+		return &pb.CreateJoinTokenResponse{}
+	case pb.ConcurrencyService_RevokeNode_FullMethodName:
+		return &pb.RevokeNodeResponse{}
+	case pb.ConcurrencyService_RestoreNode_FullMethodName:
+		return &pb.RestoreNodeResponse{}
+	case pb.ConcurrencyService_RemoveNode_FullMethodName:
+		return &pb.RemoveNodeResponse{}
+	case pb.SiteService_AddSite_FullMethodName, pb.SiteService_JoinSite_FullMethodName:
+		return &pb.MeetSiteResponse{}
+	case pb.SiteService_RemoveSite_FullMethodName:
+		return &pb.RemoveSiteResponse{}
+	case pb.SiteService_HandOver_FullMethodName, pb.SiteService_CancelHandover_FullMethodName,
+		pb.SiteService_NameStandby_FullMethodName, pb.SiteService_DismissStandby_FullMethodName:
+		return &pb.DomainResponse{}
+	case pb.SiteService_TakeOver_FullMethodName:
+		return &pb.TakeOverResponse{}
+	case pb.SiteService_OpenDomains_FullMethodName:
+		return &pb.OpenDomainsResponse{}
+	}
+	return nil
+}
+
 // runOrReplay serves a call whose command id is optional. With one, a retry gets the first response.
 // The method and the encoding of the request are part of the stored digest. The header Idempotency-Key does
 // not count: released scripts may send the same one with each revocation, and each must take effect.
-func runOrReplay[Q commandRequest, R proto.Message](ctx context.Context, c *operator.Coordinator, method string, r Q, serve func(context.Context, Q) (R, error)) (none R, _ error) {
-	if r.GetCommandId() == "" {
-		return serve(ctx, r)
+func runOrReplay(ctx context.Context, c *operator.Coordinator, fullMethod string, req any, serve grpc.UnaryHandler) (any, error) {
+	r, hasID := req.(commandRequest)
+	stored := newStoredResponse(fullMethod)
+	if stored == nil || !hasID || r.GetCommandId() == "" {
+		return serve(ctx, req)
 	}
 	p, id, err := callerAndCommandID(ctx, r)
 	if err != nil {
-		return none, err
+		return nil, err
 	}
 	request, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
 	if err != nil {
-		return none, rpc.ToStatus(err)
+		return nil, err
 	}
-	var errServe error // is a status already
 	encoded, a, err := c.RunAdminCall(ctx, p, operator.AdminCall{
 		CommandID: id,
-		Method:    method,
+		Method:    path.Base(fullMethod),
 		Request:   request,
 		Run: func(ctx context.Context) ([]byte, error) {
-			var response R
-			response, errServe = serve(ctx, r)
-			if errServe != nil {
-				return nil, errServe
+			response, err := serve(ctx, req)
+			if err != nil {
+				return nil, err
 			}
-			return proto.Marshal(response)
+			return proto.Marshal(response.(proto.Message))
 		},
 	})
-	switch {
-	case errServe != nil:
-		return none, errServe
-	case err != nil:
-		return none, rpc.ToStatus(err)
-	case a.Code != lease.Done:
-		return none, rpc.Refusal("", a, wire.ToAnswer(a, false, c.StoreNow()))
+	if err != nil {
+		return nil, err
 	}
-	response := none.ProtoReflect().New().Interface()
-	return response.(R), rpc.ToStatus(proto.Unmarshal(encoded, response))
-}
-
-// replayingConcurrencyService passes the calls about join tokens and nodes through runOrReplay.
-type replayingConcurrencyService struct{ tracedConcurrencyService }
-
-// CreateJoinToken implements the service.
-func (s replayingConcurrencyService) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "CreateJoinToken", r, s.ConcurrencyService.CreateJoinToken)
-}
-
-// RevokeNode implements the service.
-func (s replayingConcurrencyService) RevokeNode(ctx context.Context, r *pb.RevokeNodeRequest) (*pb.RevokeNodeResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "RevokeNode", r, s.ConcurrencyService.RevokeNode)
-}
-
-// RestoreNode implements the service.
-func (s replayingConcurrencyService) RestoreNode(ctx context.Context, r *pb.RestoreNodeRequest) (*pb.RestoreNodeResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "RestoreNode", r, s.ConcurrencyService.RestoreNode)
-}
-
-// RemoveNode implements the service.
-func (s replayingConcurrencyService) RemoveNode(ctx context.Context, r *pb.RemoveNodeRequest) (*pb.RemoveNodeResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "RemoveNode", r, s.ConcurrencyService.RemoveNode)
-}
-
-// replayingSiteService passes the decisions about sites and domains through runOrReplay.
-type replayingSiteService struct{ *SiteService }
-
-// AddSite implements the service.
-func (s replayingSiteService) AddSite(ctx context.Context, r *pb.MeetSiteRequest) (*pb.MeetSiteResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "AddSite", r, s.SiteService.AddSite)
-}
-
-// JoinSite implements the service.
-func (s replayingSiteService) JoinSite(ctx context.Context, r *pb.MeetSiteRequest) (*pb.MeetSiteResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "JoinSite", r, s.SiteService.JoinSite)
-}
-
-// RemoveSite implements the service.
-func (s replayingSiteService) RemoveSite(ctx context.Context, r *pb.RemoveSiteRequest) (*pb.RemoveSiteResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "RemoveSite", r, s.SiteService.RemoveSite)
-}
-
-// HandOver implements the service.
-func (s replayingSiteService) HandOver(ctx context.Context, r *pb.HandOverRequest) (*pb.DomainResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "HandOver", r, s.SiteService.HandOver)
-}
-
-// CancelHandover implements the service.
-func (s replayingSiteService) CancelHandover(ctx context.Context, r *pb.CancelHandoverRequest) (*pb.DomainResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "CancelHandover", r, s.SiteService.CancelHandover)
-}
-
-// NameStandby implements the service.
-func (s replayingSiteService) NameStandby(ctx context.Context, r *pb.NameStandbyRequest) (*pb.DomainResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "NameStandby", r, s.SiteService.NameStandby)
-}
-
-// DismissStandby implements the service.
-func (s replayingSiteService) DismissStandby(ctx context.Context, r *pb.DismissStandbyRequest) (*pb.DomainResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "DismissStandby", r, s.SiteService.DismissStandby)
-}
-
-// TakeOver implements the service.
-func (s replayingSiteService) TakeOver(ctx context.Context, r *pb.TakeOverRequest) (*pb.TakeOverResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "TakeOver", r, s.SiteService.TakeOver)
-}
-
-// OpenDomains implements the service.
-func (s replayingSiteService) OpenDomains(ctx context.Context, r *pb.OpenDomainsRequest) (*pb.OpenDomainsResponse, error) {
-	return runOrReplay(ctx, s.Coordinator, "OpenDomains", r, s.SiteService.OpenDomains)
+	if a.Code != lease.Done {
+		return nil, rpc.Refusal("", a, wire.ToAnswer(a, false, c.StoreNow()))
+	}
+	return stored, proto.Unmarshal(encoded, stored)
 }

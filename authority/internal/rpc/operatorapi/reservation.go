@@ -3,7 +3,6 @@ package operatorapi
 import (
 	"context"
 
-	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -14,11 +13,7 @@ import (
 
 // ListReservations implements the service.
 func (s *ConcurrencyService) ListReservations(ctx context.Context, r *pb.ListReservationsRequest) (*pb.ListReservationsResponse, error) {
-	p, err := access.OperatorOf(ctx)
-	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	list, err := s.Coordinator.Reservations(ctx, p, operator.ReservationQuery{
+	list, err := s.Coordinator.Reservations(ctx, callerOf(ctx), operator.ReservationQuery{
 		Scope:  r.GetScope(),
 		Kind:   reservation.Kind(r.GetKind()),
 		Ended:  r.GetEnded(),
@@ -26,7 +21,7 @@ func (s *ConcurrencyService) ListReservations(ctx context.Context, r *pb.ListRes
 		Page:   toHistoryPageRequest(r),
 	})
 	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	out := &pb.ListReservationsResponse{NextPageToken: list.Next, Total: int32(list.Total)}
 	for _, f := range list.Rows {
@@ -102,7 +97,7 @@ func (s *ConcurrencyService) ReleaseReservation(ctx context.Context, r *pb.Relea
 
 func (s *ConcurrencyService) reservationOrRefusal(what string, a lease.Answer, replayed bool, err error) (*pb.Reservation, error) {
 	if err != nil {
-		return nil, rpc.ToStatus(err)
+		return nil, err
 	}
 	if a.Code != lease.Done {
 		return nil, rpc.Refusal(what, a, wire.ToAnswer(a, replayed, s.Coordinator.StoreNow()))

@@ -2,7 +2,6 @@ package operatorapi
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
@@ -33,22 +31,6 @@ type SiteService struct {
 	Coordinator *operator.Coordinator // for the time of the store
 }
 
-// callAsUser runs a use case for the user in the context, and translates its error.
-func callAsUser[R any](ctx context.Context, use func(access.Operator) (*R, error)) (*R, error) {
-	p, err := access.OperatorOf(ctx)
-	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	answer, err := use(p)
-	if errors.Is(err, domaincache.ErrWaits) {
-		return nil, siteWaitsStatus(err)
-	}
-	if err != nil {
-		return nil, rpc.ToStatus(err)
-	}
-	return answer, nil
-}
-
 // siteWaitsStatus tells the caller that a retry will soon be decided.
 func siteWaitsStatus(cause error) error {
 	st, err := status.New(codes.Unavailable, cause.Error()).WithDetails(&pb.Answer{Code: string(lease.Rejected), Reason: string(lease.SiteWaits)})
@@ -60,22 +42,20 @@ func siteWaitsStatus(cause error) error {
 
 // ListSites implements the service.
 func (s *SiteService) ListSites(ctx context.Context, _ *pb.ListSitesRequest) (*pb.ListSitesResponse, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.ListSitesResponse, error) {
-		all, err := s.Service.Overview(ctx, p)
-		out := &pb.ListSitesResponse{Name: all.Site, Code: all.Code, Waits: all.Waits, Now: wire.ToTime(all.Now)}
-		for _, site := range all.Sites {
-			out.Sites = append(out.Sites, &pb.Site{
-				Name:    site.Name,
-				Address: site.Address,
-				Code:    site.Code,
-				HeardAt: wire.ToTime(site.HeardAt),
-				Silent:  site.Silent,
-				Partner: site.Partner,
-				Failure: site.Failure,
-			})
-		}
-		return out, err
-	})
+	all, err := s.Service.Overview(ctx, callerOf(ctx))
+	out := &pb.ListSitesResponse{Name: all.Site, Code: all.Code, Waits: all.Waits, Now: wire.ToTime(all.Now)}
+	for _, site := range all.Sites {
+		out.Sites = append(out.Sites, &pb.Site{
+			Name:    site.Name,
+			Address: site.Address,
+			Code:    site.Code,
+			HeardAt: wire.ToTime(site.HeardAt),
+			Silent:  site.Silent,
+			Partner: site.Partner,
+			Failure: site.Failure,
+		})
+	}
+	return out, err
 }
 
 // AddSite implements the service.
@@ -89,17 +69,13 @@ func (s *SiteService) JoinSite(ctx context.Context, r *pb.MeetSiteRequest) (*pb.
 }
 
 func introduceSite(ctx context.Context, r *pb.MeetSiteRequest, use func(context.Context, access.Operator, sites.Introduction) (sites.Met, error)) (*pb.MeetSiteResponse, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.MeetSiteResponse, error) {
-		m, err := use(ctx, p, sites.Introduction{Name: r.GetName(), Address: r.GetAddress(), Code: r.GetCode()})
-		return &pb.MeetSiteResponse{Stored: m.Stored, Code: m.Code, OwnName: m.Own, OwnCode: m.OwnCode, Joined: m.Joined}, err
-	})
+	m, err := use(ctx, callerOf(ctx), sites.Introduction{Name: r.GetName(), Address: r.GetAddress(), Code: r.GetCode()})
+	return &pb.MeetSiteResponse{Stored: m.Stored, Code: m.Code, OwnName: m.Own, OwnCode: m.OwnCode, Joined: m.Joined}, err
 }
 
 // RemoveSite implements the service.
 func (s *SiteService) RemoveSite(ctx context.Context, r *pb.RemoveSiteRequest) (*pb.RemoveSiteResponse, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.RemoveSiteResponse, error) {
-		return &pb.RemoveSiteResponse{}, s.Service.RemoveSite(ctx, p, r.GetName())
-	})
+	return &pb.RemoveSiteResponse{}, s.Service.RemoveSite(ctx, callerOf(ctx), r.GetName())
 }
 
 // maxHandoverRows limits the leases, and the obstacles, in the response about a handover.
@@ -110,115 +86,96 @@ const maxTakeOverRows = 20
 
 // ListDomains implements the service.
 func (s *SiteService) ListDomains(ctx context.Context, r *pb.ListDomainsRequest) (*pb.ListDomainsResponse, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.ListDomainsResponse, error) {
-		all, err := s.Service.Around(ctx, p, r.GetPattern())
-		return &pb.ListDomainsResponse{Domains: s.toDomains(all.Domains), Site: all.Site}, err
-	})
+	all, err := s.Service.Around(ctx, callerOf(ctx), r.GetPattern())
+	return &pb.ListDomainsResponse{Domains: s.toDomains(all.Domains), Site: all.Site}, err
 }
 
 // GetDomain implements the service.
 func (s *SiteService) GetDomain(ctx context.Context, r *pb.GetDomainRequest) (*pb.DomainResponse, error) {
-	return s.callForDomain(ctx, func(p access.Operator) (sites.Domain, error) { return s.Service.Domain(ctx, p, r.GetPattern()) })
+	return s.toDomainResponse(s.Service.Domain(ctx, callerOf(ctx), r.GetPattern()))
 }
 
 // ListDomainWarnings implements the service.
 func (s *SiteService) ListDomainWarnings(ctx context.Context, _ *pb.ListDomainWarningsRequest) (*pb.ListDomainWarningsResponse, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.ListDomainWarningsResponse, error) {
-		all, err := s.Service.Warnings(ctx, p)
-		out := &pb.ListDomainWarningsResponse{}
-		for _, w := range all {
-			out.Warnings = append(out.Warnings, &pb.DomainWarning{Pattern: string(w.Pattern), Text: w.Text})
-		}
-		return out, err
-	})
+	all, err := s.Service.Warnings(ctx, callerOf(ctx))
+	out := &pb.ListDomainWarningsResponse{}
+	for _, w := range all {
+		out.Warnings = append(out.Warnings, &pb.DomainWarning{Pattern: string(w.Pattern), Text: w.Text})
+	}
+	return out, err
 }
 
 // ListOverlap implements the service.
 func (s *SiteService) ListOverlap(ctx context.Context, r *pb.ListOverlapRequest) (*pb.ListOverlapResponse, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.ListOverlapResponse, error) {
-		found, err := s.Service.Overlap(ctx, p, r.GetPattern(), wire.FromTime(r.GetSince()))
-		out, now := &pb.ListOverlapResponse{Since: wire.ToTime(found.Since), More: found.More}, s.Coordinator.StoreNow()
-		for _, l := range found.Leases {
-			row := &pb.OverlapLease{Lease: wire.ToLease(l.Lease, now)}
-			for _, e := range l.Effects {
-				row.Effects = append(row.Effects, wire.ToReported(e))
-			}
-			out.Leases = append(out.Leases, row)
+	found, err := s.Service.Overlap(ctx, callerOf(ctx), r.GetPattern(), wire.FromTime(r.GetSince()))
+	out, now := &pb.ListOverlapResponse{Since: wire.ToTime(found.Since), More: found.More}, s.Coordinator.StoreNow()
+	for _, l := range found.Leases {
+		row := &pb.OverlapLease{Lease: wire.ToLease(l.Lease, now)}
+		for _, e := range l.Effects {
+			row.Effects = append(row.Effects, wire.ToReported(e))
 		}
-		return out, err
-	})
+		out.Leases = append(out.Leases, row)
+	}
+	return out, err
 }
 
 // HandOver implements the service.
 func (s *SiteService) HandOver(ctx context.Context, r *pb.HandOverRequest) (*pb.DomainResponse, error) {
-	return s.callForDomain(ctx, func(p access.Operator) (sites.Domain, error) {
-		return s.Service.Handover(ctx, p, sites.HandoverRequest{
-			DomainRequest:    sites.DomainRequest{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()},
-			IgnorePolicies:   r.GetIgnorePolicies(),
-			DropReservations: r.GetDropReservations(),
-			Timeout:          r.GetTimeout().AsDuration(),
-		})
-	})
+	return s.toDomainResponse(s.Service.Handover(ctx, callerOf(ctx), sites.HandoverRequest{
+		DomainRequest:    sites.DomainRequest{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()},
+		IgnorePolicies:   r.GetIgnorePolicies(),
+		DropReservations: r.GetDropReservations(),
+		Timeout:          r.GetTimeout().AsDuration(),
+	}))
 }
 
 // CancelHandover implements the service.
 func (s *SiteService) CancelHandover(ctx context.Context, r *pb.CancelHandoverRequest) (*pb.DomainResponse, error) {
-	return s.callForDomain(ctx, func(p access.Operator) (sites.Domain, error) { return s.Service.CancelHandover(ctx, p, r.GetPattern()) })
+	return s.toDomainResponse(s.Service.CancelHandover(ctx, callerOf(ctx), r.GetPattern()))
 }
 
 // NameStandby implements the service.
 func (s *SiteService) NameStandby(ctx context.Context, r *pb.NameStandbyRequest) (*pb.DomainResponse, error) {
-	return s.callForDomain(ctx, func(p access.Operator) (sites.Domain, error) {
-		return s.Service.NameStandby(ctx, p, sites.DomainRequest{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()})
-	})
+	request := sites.DomainRequest{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()}
+	return s.toDomainResponse(s.Service.NameStandby(ctx, callerOf(ctx), request))
 }
 
 // DismissStandby implements the service.
 func (s *SiteService) DismissStandby(ctx context.Context, r *pb.DismissStandbyRequest) (*pb.DomainResponse, error) {
-	return s.callForDomain(ctx, func(p access.Operator) (sites.Domain, error) {
-		return s.Service.DismissStandby(ctx, p, r.GetPattern(), r.GetReason())
-	})
+	return s.toDomainResponse(s.Service.DismissStandby(ctx, callerOf(ctx), r.GetPattern(), r.GetReason()))
 }
 
 // TakeOver implements the service.
 func (s *SiteService) TakeOver(ctx context.Context, r *pb.TakeOverRequest) (*pb.TakeOverResponse, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.TakeOverResponse, error) {
-		taken, err := s.Service.TakeOver(ctx, p, sites.TakeOver{
-			Pattern:   r.GetPattern(),
-			From:      r.GetFrom(),
-			DownSince: wire.FromTime(r.GetDownSince()),
-			Destroyed: r.GetDestroyed(),
-			Reason:    r.GetReason(),
-			DryRun:    r.GetDryRun(),
-		})
-		out := &pb.TakeOverResponse{
-			Domains:          s.toDomains(taken.Domains),
-			From:             taken.From,
-			Unchanged:        taken.Unchanged,
-			Pause:            durationpb.New(taken.Pause),
-			ClosedScopeCount: int32(len(taken.Closed)),
-		}
-		for _, rec := range taken.Closed[:min(len(taken.Closed), maxTakeOverRows)] {
-			out.ClosedScopes = append(out.ClosedScopes, wire.ToClosed(rec))
-		}
-		return out, err
+	taken, err := s.Service.TakeOver(ctx, callerOf(ctx), sites.TakeOver{
+		Pattern:   r.GetPattern(),
+		From:      r.GetFrom(),
+		DownSince: wire.FromTime(r.GetDownSince()),
+		Destroyed: r.GetDestroyed(),
+		Reason:    r.GetReason(),
+		DryRun:    r.GetDryRun(),
 	})
+	out := &pb.TakeOverResponse{
+		Domains:          s.toDomains(taken.Domains),
+		From:             taken.From,
+		Unchanged:        taken.Unchanged,
+		Pause:            durationpb.New(taken.Pause),
+		ClosedScopeCount: int32(len(taken.Closed)),
+	}
+	for _, rec := range taken.Closed[:min(len(taken.Closed), maxTakeOverRows)] {
+		out.ClosedScopes = append(out.ClosedScopes, wire.ToClosed(rec))
+	}
+	return out, err
 }
 
 // OpenDomains implements the service.
 func (s *SiteService) OpenDomains(ctx context.Context, r *pb.OpenDomainsRequest) (*pb.OpenDomainsResponse, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.OpenDomainsResponse, error) {
-		opened, err := s.Service.Open(ctx, p, sites.Opening{Pattern: r.GetPattern(), Scopes: true, Keys: r.GetKeys(), Seen: r.GetSeen()})
-		return &pb.OpenDomainsResponse{Domains: s.toDomains(opened.Domains), Unchanged: opened.Unchanged}, err
-	})
+	opened, err := s.Service.Open(ctx, callerOf(ctx), sites.Opening{Pattern: r.GetPattern(), Scopes: true, Keys: r.GetKeys(), Seen: r.GetSeen()})
+	return &pb.OpenDomainsResponse{Domains: s.toDomains(opened.Domains), Unchanged: opened.Unchanged}, err
 }
 
-// callForDomain is callAsUser for a use case that returns one domain.
-func (s *SiteService) callForDomain(ctx context.Context, use func(access.Operator) (sites.Domain, error)) (*pb.DomainResponse, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.DomainResponse, error) {
-		d, err := use(p)
-		return &pb.DomainResponse{Domain: s.toDomain(d), Unchanged: d.Unchanged}, err
-	})
+func (s *SiteService) toDomainResponse(d sites.Domain, err error) (*pb.DomainResponse, error) {
+	return &pb.DomainResponse{Domain: s.toDomain(d), Unchanged: d.Unchanged}, err
 }
 
 func (s *SiteService) toDomains(all []sites.Domain) []*pb.Domain {
@@ -291,39 +248,33 @@ func checkMayCarryMessages(p access.Operator) error { return p.MayOn(access.Admi
 
 // WriteQuestion implements the service.
 func (s *SiteService) WriteQuestion(ctx context.Context, r *pb.WriteQuestionRequest) (*pb.SiteLetter, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.SiteLetter, error) {
-		if err := checkMayCarryMessages(p); err != nil {
-			return nil, err
-		}
-		return s.signMessage(s.Service.Question(ctx, r.GetSite(), true))
-	})
+	if err := checkMayCarryMessages(callerOf(ctx)); err != nil {
+		return nil, err
+	}
+	return s.signMessage(s.Service.Question(ctx, r.GetSite(), true))
 }
 
 // AnswerQuestion implements the service.
 func (s *SiteService) AnswerQuestion(ctx context.Context, r *pb.ReadLetterRequest) (*pb.SiteLetter, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.SiteLetter, error) {
-		question, err := s.verifyMessage(ctx, p, r)
-		if err != nil {
-			return nil, err
-		}
-		return s.signMessage(s.Service.Answer(ctx, question))
-	})
+	question, err := s.verifyMessage(ctx, callerOf(ctx), r)
+	if err != nil {
+		return nil, err
+	}
+	return s.signMessage(s.Service.Answer(ctx, question))
 }
 
 // LearnAnswer implements the service.
 func (s *SiteService) LearnAnswer(ctx context.Context, r *pb.ReadLetterRequest) (*pb.LearnAnswerResponse, error) {
-	return callAsUser(ctx, func(p access.Operator) (*pb.LearnAnswerResponse, error) {
-		answer, err := s.verifyMessage(ctx, p, r)
-		if err != nil {
-			return nil, err
-		}
-		got, err := s.Service.Learn(ctx, answer)
-		out := &pb.LearnAnswerResponse{From: answer.From, Counted: patternsToStrings(got.Counted), Ignored: patternsToStrings(got.Ignored), AskAgain: got.Behind || s.Service.HasRequestFor(answer.From)}
-		for _, pattern := range slices.Sorted(maps.Keys(got.Waits)) {
-			out.Waits = append(out.Waits, &pb.DomainWarning{Pattern: string(pattern), Text: got.Waits[pattern]})
-		}
-		return out, err
-	})
+	answer, err := s.verifyMessage(ctx, callerOf(ctx), r)
+	if err != nil {
+		return nil, err
+	}
+	got, err := s.Service.Learn(ctx, answer)
+	out := &pb.LearnAnswerResponse{From: answer.From, Counted: patternsToStrings(got.Counted), Ignored: patternsToStrings(got.Ignored), AskAgain: got.Behind || s.Service.HasRequestFor(answer.From)}
+	for _, pattern := range slices.Sorted(maps.Keys(got.Waits)) {
+		out.Waits = append(out.Waits, &pb.DomainWarning{Pattern: string(pattern), Text: got.Waits[pattern]})
+	}
+	return out, err
 }
 
 func (s *SiteService) verifyMessage(ctx context.Context, p access.Operator, r *pb.ReadLetterRequest) (sites.Message, error) {
