@@ -300,15 +300,13 @@ type Record struct {
 	// OrdinalEpoch is the epoch of the last success, or after a lowering the last epoch that it takes back. It tells
 	// a merge of two histories whether a lowering applies to Ordinal. 0 means unknown, so read it through
 	// OrdinalState.
-	// Peer 0.9: it is not in the JSON, because its replicas would reject such a check-in. The trailer carries it.
-	OrdinalEpoch epoch.Epoch `json:"-"`
+	OrdinalEpoch epoch.Epoch `json:"ordinal_epoch,omitzero"`
 	// Lowering is the last lowering of Ordinal. It stays, so that a late report of a success that it has
 	// taken back does not raise Ordinal again. It is zero if there was none.
 	Lowering Lowering `json:"lowering,omitzero"`
 	// Started has the highest ordinal that was granted since the last lowering. A request with a lower one is
 	// rejected too, unless it is a rollback or has Ordinal. It is zero if there was no such grant.
-	// Peer 0.9: the trailer carries it, like OrdinalEpoch.
-	Started StartedOrdinal `json:"-"`
+	Started StartedOrdinal `json:"started,omitzero"`
 	// Listing belongs to the authority's inventory of devices, and the rules of this package only preserve
 	// it. It is empty, except in three cases:
 	//

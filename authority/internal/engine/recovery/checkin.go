@@ -205,10 +205,9 @@ func earliestRenewal(r store.Roster) (at time.Time) {
 	return at
 }
 
-// decodeCheckIn rejects the fields of a later release, which a replay would drop.
+// decodeCheckIn ignores the fields of a later release, as a replica does in a stored record. A replay drops them.
 func decodeCheckIn(text string) (in checkIn, err error) {
 	decoder := json.NewDecoder(strings.NewReader(text))
-	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&in); err != nil {
 		return checkIn{}, err
 	}

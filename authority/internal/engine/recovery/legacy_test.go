@@ -82,7 +82,7 @@ func TestCheckIn_HasListingsInItsTrailer(t *testing.T) {
 }
 
 // A replica of 0.9 rejects a check-in with any other field, and the failover becomes a data loss. So a new
-// field of a record must go into laterFields. Do not change the file.
+// field of a record must go into laterFields until release 0.11. Do not change the file.
 func TestCheckIn_HasOnlyTheFieldsOfRelease09(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("testdata/checkin-0.9.txt")

@@ -21,6 +21,9 @@ func isLaterField(path string) bool {
 	isOfWaiter := strings.HasPrefix(path, "Commits.Changes.Waiters.options.") || path == "Commits.Changes.Waiters.devices.selector"
 	isSingle := slices.Contains([]string{
 		"Commits.Changes.Scopes.unchecked_end",
+		"Commits.Changes.Scopes.ordinal_epoch",
+		"Commits.Changes.Scopes.started.ordinal",
+		"Commits.Changes.Scopes.started.epoch",
 		"Commits.Changes.Waiters.one_job",
 		"Commits.Changes.Waiters.operation",
 		"Commits.Changes.Waiters.held_devices",
@@ -104,7 +107,8 @@ func TestTrailer_CarriesTheOrdinalEpochOfEachRecord(t *testing.T) {
 	t.Parallel()
 	granted := Commit{Changes: store.Changes{Scopes: []lease.Record{{Epoch: 5}}}}
 	succeeded := Commit{Changes: store.Changes{Scopes: []lease.Record{{Epoch: 7, Ordinal: 42, OrdinalEpoch: 5}}}}
-	_, values := splitCheckIn(t, Lost{Commits: []Commit{granted, succeeded}})
+	text, values := splitCheckIn(t, Lost{Commits: []Commit{granted, succeeded}})
+	require.NotContains(t, text, "ordinal_epoch")
 	require.Contains(t, values[2], `"ordinal_epochs":{"1":`)
 }
 
@@ -138,4 +142,60 @@ func TestCheckIn_HasOperationsInItsTrailer(t *testing.T) {
 	text, trailer := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters}}}})
 	require.NotContains(t, text, "operation")
 	require.Equal(t, []string{"[]", "[]", `{"operations":{"W2":"deploy"}}`}, trailer)
+}
+
+// lostWithLaterFields returns a Lost with all that a trailer carries, and the same without it.
+func lostWithLaterFields(t *testing.T) (with, without Lost) {
+	board, err := scope.Parse("acme/device:board")
+	require.NoError(t, err)
+	build := func(r lease.Record, w waitqueue.Waiter, e effect.Effect) Lost {
+		changes := store.Changes{Scopes: []lease.Record{r}, Waiters: []waitqueue.Waiter{w}}
+		return Lost{Commits: []Commit{{Changes: changes}}, Effects: []lease.Evidence{{Effect: e}}}
+	}
+	r := lease.Record{Scope: board, Epoch: 7, Ordinal: 42}
+	w := waitqueue.Waiter{ID: "W1", Devices: []waitqueue.DeviceRequest{{Lease: "L1"}}}
+	e := effect.Effect{ID: "E1", State: effect.Unknown}
+	without = build(r, w, e)
+
+	r.Listing = "of the scope"
+	r.UncheckedEnd = "a job crashed"
+	r.OrdinalEpoch = 5
+	r.Started = lease.StartedOrdinal{Ordinal: 43, Epoch: 7}
+	w.Options = lease.RequestOptions{Unknown: "c03e01"}
+	w.OneJob = true
+	w.Operation = "deploy"
+	w.HeldDevices = []scope.Scope{board}
+	w.Devices = []waitqueue.DeviceRequest{{Lease: "L1", Selector: "!flaky"}}
+	w.Passes = waitqueue.PassRecord{Stalls: 1}
+	e.UnknownCause = effect.CauseNoResponse
+	e.ProbePlan = effect.ProbePlan{State: effect.ProbeSkipped}
+	return build(r, w, e), without
+}
+
+func TestCheckIn_HasNoLaterFieldBeforeItsTrailer(t *testing.T) {
+	t.Parallel()
+	with, without := lostWithLaterFields(t)
+	want, err := json.Marshal(checkIn{Lost: without})
+	require.NoError(t, err)
+	text, _ := splitCheckIn(t, with)
+	require.Equal(t, string(want), text)
+}
+
+// The next release writes its check-ins in this way.
+func TestDecodeCheckIn_AcceptsLaterFieldsWithoutATrailer(t *testing.T) {
+	t.Parallel()
+	lost, _ := lostWithLaterFields(t)
+	lost.Claims = []lease.Lease{givenBackLease(t, lease.Marks{"listing": "of the lease"})}
+	text, err := json.Marshal(checkIn{Lost: lost})
+	require.NoError(t, err)
+	in, err := decodeCheckIn(string(text))
+	require.NoError(t, err)
+	require.Equal(t, lost, in.Lost)
+}
+
+func TestDecodeCheckIn_IgnoresUnknownFields(t *testing.T) {
+	t.Parallel()
+	in, err := decodeCheckIn(`{"Later":1,"Commits":[{"Changes":{"Scopes":[{"ordinal":42,"later":true}]}}]}`)
+	require.NoError(t, err)
+	require.Equal(t, []lease.Record{{Ordinal: 42}}, in.Commits[0].Changes.Scopes)
 }
