@@ -1,4 +1,4 @@
-// Package inmemory runs replicas of the authority inside a test. Its API is released and stays compatible.
+// Package inmemory runs replicas of the authority inside a test.
 //
 // A Replica has the real coordinator, engine and rules over a database in memory. It has no
 // network. Replica.Nodes serves the requests of nodes, Replica.Operators is the operator API, and

@@ -3,8 +3,6 @@
 // [Config] and events give the same work. Package keeper runs it in a sidecar, and the simulator and
 // the exhaustive search run it in virtual time.
 //
-// This package is released and stays compatible.
-//
 // # Where things are
 //
 //	event.go, work.go           what goes in and what comes out

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -54,11 +53,10 @@ func (c *Core) RecheckQueues() {
 // Parting describes the leases that still drain after a node's session has ended.
 type Parting struct {
 	Leases   int           // of the node, which drain
+	Scopes   []scope.Scope // of those leases
 	SilentIn time.Duration // when the last of them can be granted to others
 	// Earlier is zero unless the node was in that state already.
 	Earlier EarlierDecision
-
-	scopes string // of those leases, a line each; a slice would make the released type incomparable
 }
 
 // EarlierDecision says who had revoked or removed a node before a decision that repeats it.
@@ -66,15 +64,6 @@ type EarlierDecision struct {
 	By     string
 	At     time.Time
 	Reason string
-}
-
-// Scopes lists the scopes of the leases.
-func (p Parting) Scopes() (all []scope.Scope) {
-	for name := range strings.Lines(p.scopes) {
-		s, _ := scope.Parse(strings.TrimSuffix(name, "\n")) // it was stored
-		all = append(all, s)
-	}
-	return all
 }
 
 // EndSession ends the node's session, if it has one, and lets its leases drain. The
@@ -93,13 +82,11 @@ func (c *Core) EndSession(ctx context.Context, r lease.RevokeRequest) (Parting, 
 	}
 	held = slices.DeleteFunc(held, func(l lease.Lease) bool { return !lease.SameNode(r.Tenants, []string{l.Scope.Tenant()}) })
 	scopes := make([]scope.Scope, 0, len(held))
-	var names strings.Builder
 	for _, l := range held {
 		scopes = append(scopes, l.Scope)
-		fmt.Fprintln(&names, l.Scope)
 	}
 	c.SettleAll(context.WithoutCancel(ctx), scopes)
-	out := Parting{Leases: len(held), SilentIn: a.RetryAfter, scopes: names.String()}
+	out := Parting{Leases: len(held), Scopes: scopes, SilentIn: a.RetryAfter}
 	rules := c.Facts(c.cfg.Engine.StoreNow())
 	for _, l := range held {
 		s := lease.Session{ID: l.Session} // a lease that drains since an earlier decision has its own deadline

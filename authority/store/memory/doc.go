@@ -1,5 +1,4 @@
-// Package memory is a store that keeps its records in memory, for tests and simulations. It is
-// released and stays compatible.
+// Package memory is a store that keeps its records in memory, for tests and simulations.
 //
 // A Database stands for a Postgres server, and each Store on it for one replica. A transaction
 // takes the row locks of package postgres in the same order, and reads what is committed at each

@@ -6,8 +6,6 @@
 // CheckAuthority is the rule by which every store, also the embedded one, is refused if it is empty or
 // another authority's (TestAnEmptyStoreIsRefusedUntilRecoverAdoptsIt in package authority).
 //
-// The package is released and stays compatible.
-//
 // To test it:
 //
 //	go test ./authority/store/...

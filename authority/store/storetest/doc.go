@@ -8,6 +8,6 @@
 // A case is skipped if the store lacks the optional interface that it tests. None is skipped for the
 // stores of this module.
 //
-// A store in another module can run the suite too (docs/internals/stores.md). The package is released and
-// its API stays compatible. The suite requires every stored field of its own release.
+// A store in another module can run the suite too (docs/internals/stores.md).
+// The suite requires every stored field of its own release.
 package storetest

@@ -1,4 +1,4 @@
-// Package nodetest connects a node to an authority in memory. It is released and stays compatible.
+// Package nodetest connects a node to an authority in memory.
 //
 // A Conn stands for one stream between the uplink and a replica. Each call is one attempt. It runs
 // on the goroutine of the caller, and starts no goroutine and no timer. Delays, losses, retries

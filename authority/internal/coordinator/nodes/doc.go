@@ -1,7 +1,6 @@
 // Package nodes carries out the requests of sidecars: sessions, leases, accounts,
 // idempotency keys and certificates. It checks rights and limits, and passes each request to
 // the engine.
-// Package inmemory hands out Coordinator, so each of its exported methods is released for ever.
 //
 // # Guarantees
 //

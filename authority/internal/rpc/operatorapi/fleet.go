@@ -67,7 +67,7 @@ func (s *ConcurrencyService) RevokeNode(ctx context.Context, r *pb.RevokeNodeReq
 	if err != nil {
 		return nil, err
 	}
-	return &pb.RevokeNodeResponse{Leases: int32(left.Leases), SilentIn: durationpb.New(left.SilentIn), TwoPersonScopes: s.Coordinator.ScopesNeedingApproval(left.Scopes())}, nil
+	return &pb.RevokeNodeResponse{Leases: int32(left.Leases), SilentIn: durationpb.New(left.SilentIn), TwoPersonScopes: s.Coordinator.ScopesNeedingApproval(left.Scopes)}, nil
 }
 
 // RestoreNode implements the service.
