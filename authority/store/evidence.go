@@ -32,6 +32,11 @@ type Evidence interface {
 	// Unsettled lists leases that ended uncleanly and are not settled: of one
 	// scope, or of every one when s is zero.
 	Unsettled(ctx context.Context, s scope.Scope, limit int) ([]lease.Lease, error)
+
+	// MarkEndedLease replaces the marks of an ended lease and adds the audit lines, with the store's time, in one
+	// transaction. It is for marks that no rule reads. A transaction that has loaded the lease commits first.
+	// It fails with ErrConflict unless the lease has ended and still has the marks of before.
+	MarkEndedLease(ctx context.Context, before lease.Lease, marks lease.Marks, lines []lease.Audit) error
 }
 
 // Confirmation asks whether one effect may be sent.
@@ -49,12 +54,4 @@ func Reported(node string, effects []effect.Effect) []lease.Evidence {
 		out[i] = lease.Evidence{Effect: e, Node: node}
 	}
 	return out
-}
-
-// LeaseMarks is optional. Without it, the history of a scope has no rejected writes.
-type LeaseMarks interface {
-	// MarkEndedLease replaces the marks of an ended lease and adds the audit lines, with the store's time, in one
-	// transaction. It is for marks that no rule reads. A transaction that has loaded the lease commits first.
-	// It fails with ErrConflict unless the lease has ended and still has the marks of before.
-	MarkEndedLease(ctx context.Context, before lease.Lease, marks lease.Marks, lines []lease.Audit) error
 }

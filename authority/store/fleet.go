@@ -173,10 +173,22 @@ type Fleet interface {
 	// other state needs a certificate issued from now on. It fails with ErrConflict when the node's state
 	// is not c.From any more.
 	ChangeNode(ctx context.Context, c NodeChange) error
+	// PutNodeDecision writes the decision of after, with its original times, and the audit line. It fails
+	// with ErrConflict unless the node still has the decision of before. It writes again what a data loss has
+	// lost: otherwise the certificates from before a lost removal would be accepted again.
+	PutNodeDecision(ctx context.Context, before, after Node, line lease.Audit) error
+
+	// SaveResetHooks replaces Node.ResetHooks. It skips a node that was never seen.
+	SaveResetHooks(ctx context.Context, d DeclaredHooks) error
+	// ListResetHooks returns the hooks of the nodes that are not removed, in any order. The node of one job
+	// is listed only while it has an open session. It runs with each sweep, so it must not read other nodes.
+	ListResetHooks(ctx context.Context) ([]DeclaredHooks, error)
 
 	PutJoinToken(ctx context.Context, t JoinToken) error
 	// SpendJoinToken takes one use. It fails with ErrTokenRefused.
 	SpendJoinToken(ctx context.Context, hash [32]byte) (JoinToken, error)
+	// LimitJoinToken lowers the uses that a token has left, after a data loss has given some back. It never raises them.
+	LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int) (changed bool, _ error)
 	// JoinTokens lists those that are not pruned yet, newest first.
 	JoinTokens(ctx context.Context) ([]JoinToken, error)
 	// DropJoinToken fails with ErrTokenRefused when there is none.
@@ -237,14 +249,4 @@ type DeclaredHooks struct {
 	Node    string
 	Tenants []string
 	Hooks   []ResetHook
-}
-
-// ResetHooks is optional. A store that has it also returns Node.ResetHooks. Without it, the authority
-// knows of no reset hook.
-type ResetHooks interface {
-	// SaveResetHooks replaces the hooks of a node. It skips a node that was never seen.
-	SaveResetHooks(ctx context.Context, d DeclaredHooks) error
-	// ListResetHooks returns the hooks of the nodes that are not removed, in any order. The node of one job
-	// is listed only while it has an open session. It runs with each sweep, so it must not read other nodes.
-	ListResetHooks(ctx context.Context) ([]DeclaredHooks, error)
 }

@@ -136,9 +136,26 @@ type Summaries interface {
 	// FindScopes returns the first scopes by name that were ever granted, are selected, and contain
 	// the text as Fold compares it. total counts all of those. It reads every scope.
 	FindScopes(ctx context.Context, of Selection, text string, limit int) (found []lease.Record, total int, err error)
+	// ScopesAfter is FindScopes for the scopes whose names follow after. total also counts the earlier ones.
+	ScopesAfter(ctx context.Context, of Selection, after string, limit int) (found []lease.Record, total int, err error)
+	// ScopeNames returns the first limit names after after, of the scopes that FindScopes selects. counted
+	// also includes the earlier names, but stops at limit. It scans the table once.
+	ScopeNames(ctx context.Context, of Selection, text, after string, limit int) (names []string, counted int, err error)
 	// Ordinals returns the first selected scopes by id that follow after and have an ordinal that has started
 	// or succeeded. It reads every scope.
 	Ordinals(ctx context.Context, of Selection, after scope.ID, limit int) ([]lease.Record, error)
+
+	// The following reads use indexes, take no lock, and return their rows in any order.
+
+	// RecordsOf returns the records of those scopes that have one.
+	RecordsOf(ctx context.Context, scopes []scope.Scope) ([]lease.Record, error)
+	// LeasesOn returns the leases of the scopes that have not ended.
+	LeasesOn(ctx context.Context, scopes []scope.Scope) ([]lease.Lease, error)
+	// SessionsByID returns those of the sessions that exist.
+	SessionsByID(ctx context.Context, ids []string) ([]lease.Session, error)
+	// ReservationsOn returns the pending and active reservations and drains of the scopes, and such
+	// freezes of their tenants.
+	ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error)
 }
 
 // IsEndedJob reports whether an ordinary job has run under l, and has ended. That leaves out shared leases, keeps,
@@ -149,28 +166,6 @@ func IsEndedJob(l lease.Lease) bool {
 	return hasRun && isOrdinary
 }
 
-// Lookups is optional. Its reads use indexes and take no lock. Without it, the preview of a decision
-// reads all sessions and reservations.
-type Lookups interface {
-	// SessionsByID returns those of the sessions that exist, in any order.
-	SessionsByID(ctx context.Context, ids []string) ([]lease.Session, error)
-	// ReservationsOn returns the pending and active reservations and drains of the scopes, and such
-	// freezes of their tenants, in any order.
-	ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error)
-}
-
-// RecordLookup is optional. Without it, a listing of idle devices reads each of them on its own.
-type RecordLookup interface {
-	// RecordsOf returns the records of those scopes that have one, in any order. It takes no lock.
-	RecordsOf(ctx context.Context, scopes []scope.Scope) ([]lease.Record, error)
-}
-
-// ScopePages is optional. Without it, each page of the list of scopes loads all scopes.
-type ScopePages interface {
-	// ScopesAfter is FindScopes for the scopes whose names follow after. total also counts the earlier ones.
-	ScopesAfter(ctx context.Context, of Selection, after string, limit int) (found []lease.Record, total int, err error)
-}
-
 // QuotaItem is one scope that a session holds or waits for.
 type QuotaItem struct {
 	ID      string // of the lease, or of the request that waits
@@ -179,7 +174,7 @@ type QuotaItem struct {
 	Tenant  string
 }
 
-// Usages is the read that quotas need. Every store of this module implements it.
+// Usages is the read that quotas need.
 type Usages interface {
 	// Usage lists, from one snapshot and in no order, each lease that has not ended and each
 	// scope of each request that waits. It leaves out the leases of operators, which have no session.

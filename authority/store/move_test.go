@@ -51,9 +51,9 @@ func writeResetHooks(t *testing.T, s store.Store) func(store.Store) {
 	d := store.DeclaredHooks{Node: "host", Tenants: []string{"acme"}, Hooks: []store.ResetHook{{Match: "acme/device:*", Heals: true}}}
 	_, err := s.SeeNode(t.Context(), store.Visit{Node: d.Node, Tenants: d.Tenants})
 	require.NoError(t, err)
-	require.NoError(t, s.(store.ResetHooks).SaveResetHooks(t.Context(), d))
+	require.NoError(t, s.SaveResetHooks(t.Context(), d))
 	return func(other store.Store) {
-		listed, err := other.(store.ResetHooks).ListResetHooks(t.Context())
+		listed, err := other.ListResetHooks(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, []store.DeclaredHooks{d}, listed)
 	}

@@ -12,8 +12,7 @@ import (
 )
 
 // Recovery lets the replicas admit each other, and write again what a failover has lost (DESIGN 5.7,
-// 5.8). The stores postgres and memory implement it. On a store without it, every new timeline is a
-// data loss.
+// 5.8). Only a shared store supports it. On any other, every new timeline is a data loss.
 type Recovery interface {
 	// TransactCounted is Transact, and returns the number of the commit among those of this replica.
 	TransactCounted(ctx context.Context, b Batch, decide func(Loaded) (Changes, error)) (commit int64, err error)
@@ -66,9 +65,8 @@ type Recovered struct {
 	Generation epoch.Generation
 }
 
-// DataLosses keeps whose reports are missing since the last data loss (DESIGN 5.9). Every store of this
-// module implements it, and returns the same value in ReplicaStatus. Without it, a scope that the store has
-// never granted waits for no node, and no restore waits for an operator.
+// DataLosses keeps whose reports are missing since the last data loss (DESIGN 5.9).
+// ReplicaStatus has the same value.
 type DataLosses interface {
 	// ReadDataLoss returns nil if the store has never lost data.
 	ReadDataLoss(ctx context.Context) (*lease.DataLoss, error)
@@ -119,8 +117,7 @@ type ClockSteps interface {
 }
 
 // ServedTime keeps, across restarts, for how long replicas have served without hearing from a
-// session (DESIGN 4.2). Every store of this module implements it. Without it, each start begins the
-// expiry pause anew.
+// session (DESIGN 4.2). So a start does not begin the expiry pause anew.
 type ServedTime interface {
 	// ReadServedTime returns the saved text, and at most limit sessions that have expired by the
 	// store's clock and are open or have a lease. Those with a lease come first.

@@ -87,8 +87,6 @@ func (a *Attendance) Add(o domain.Other, attended bool) {
 }
 
 // Replication lets another site copy ordinals and idempotency keys as they change (DESIGN 5.10).
-// Every store of this module implements it. A site whose store does not has no copy at its standby,
-// and its keys cannot move.
 type Replication interface {
 	// ChangesAfter lists at most limit records with a position above after, in that order. A record
 	// gets a new position whenever a transaction changes the ordinal of a scope, or writes an

@@ -51,7 +51,7 @@ type TrendQuery struct {
 	ByScope bool
 }
 
-// Trends is optional. It keeps the sums that the charts show. No rule reads them. Without it, there are no charts.
+// Trends keeps the sums that the charts show. No rule reads them.
 //
 // The cursor says how much of the history the sums contain. A store does not read it. It is empty at first.
 type Trends interface {

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Webhooks keeps, for each webhook, a cursor in the audit log. Every store of this module implements
-// it. Without it, an authority rejects a configuration that has webhooks. No method takes a lock
+// Webhooks keeps, for each webhook, a cursor in the audit log. No method takes a lock
 // that Transact needs, except the one writer of an embedded store.
 type Webhooks interface {
 	// ReadWebhookCursor returns the cursor with this name. It creates a missing one at the end of

@@ -128,7 +128,7 @@ const markEndedLease = `WITH changed AS (UPDATE lease SET marks = $3 WHERE id = 
 		SELECT clock_timestamp(), a.* FROM changed, unnest($4::text[], $5::text[], $6::text[], $7::text[], $8::text[], $9::bigint[], $10::text[]) a)
 	SELECT count(*) FROM changed`
 
-// MarkEndedLease implements store.LeaseMarks. The statements of a pipeline are one transaction.
+// MarkEndedLease implements store.Evidence. The statements of a pipeline are one transaction.
 func (s *Store) MarkEndedLease(ctx context.Context, before lease.Lease, marks lease.Marks, lines []lease.Audit) error {
 	var changed int
 	p := &pgx.Batch{}

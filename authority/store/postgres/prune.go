@@ -75,7 +75,7 @@ func (r pruneRule) listArguments(now time.Time, limit int) []any {
 	return append([]any{limit, latest, r.keep}, r.moreArgs...)
 }
 
-// PruneSteps implements store.StepPruner. Each step is one statement, so a paused replica holds no lock.
+// PruneSteps implements store.Store. Each step is one statement, so a paused replica holds no lock.
 func (s *Store) PruneSteps(keep store.Retention) (steps []store.PruneStep) {
 	for _, rule := range listPruneRules(keep) {
 		deleteRows := func(ctx context.Context, limit int) (int, error) {

@@ -66,7 +66,7 @@ func (r pruneRule) buildDelete() string {
 		WHERE r.` + r.column + ` < ?2 AND ` + r.condition + ` ORDER BY r.` + r.column + ` LIMIT ?1)`
 }
 
-// PruneSteps implements store.StepPruner. Grants and heartbeats get the one writer between two steps.
+// PruneSteps implements store.Store. Grants and heartbeats get the one writer between two steps.
 func (s *Store) PruneSteps(keep store.Retention) (steps []store.PruneStep) {
 	now := s.now()
 	if !keep.Now.IsZero() && keep.Now.Before(now) {

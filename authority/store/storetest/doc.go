@@ -5,9 +5,6 @@
 // A store provides a Harness: how to open it, and how to see that one of its transactions
 // waits for another. If two stores differ, one of them has a defect.
 //
-// A case is skipped if the store lacks the optional interface that it tests. None is skipped for the
-// stores of this module.
-//
 // A store in another module can run the suite too (docs/internals/stores.md).
 // The suite requires every stored field of its own release.
 package storetest

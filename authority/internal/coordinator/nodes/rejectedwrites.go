@@ -84,7 +84,7 @@ func (r RejectedWrites) isForOwnLease(caller Caller, l lease.Lease) bool {
 	return isNamed && l.Node == caller.Node && access.NodeMay(caller.Node, caller.Tenants, l.Scope) == nil
 }
 
-func (r RejectedWrites) markLease(ctx context.Context, db store.LeaseMarks, l lease.Lease) error {
+func (r RejectedWrites) markLease(ctx context.Context, db store.Evidence, l lease.Lease) error {
 	stored := l.RejectedWrites()
 	total := min(r.Total, math.MaxInt32)
 	if total <= stored {
