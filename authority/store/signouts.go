@@ -6,7 +6,7 @@ import (
 )
 
 // SignOuts keeps the sessions of the dashboard that their users have ended. A sign-out is stored like a
-// command of SignOutPrincipal, dated at the expiry of its session. So Prune keeps it for as long as it matters.
+// command of SignOutPrincipal, dated at the expiry of its session. So pruning keeps it for as long as it matters.
 type SignOuts interface {
 	// PutSignOut stores a sign-out. A second call for the session changes nothing.
 	PutSignOut(ctx context.Context, session string, expires time.Time) error

@@ -12,8 +12,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/rules/waitqueue"
 )
 
-// Prune implements store.Store. It skips rows that are locked.
-func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) error {
+// PruneSteps implements store.Store with one step for all tables. It does not count its rows, so it is never repeated.
+func (s *Store) PruneSteps(keep store.Retention) []store.PruneStep {
+	prune := func(ctx context.Context, limit int) (int, error) { return 0, s.prune(ctx, keep, limit) }
+	return []store.PruneStep{{Table: "all", Delete: prune}}
+}
+
+// prune deletes at most limit rows of each kind. It skips rows that are locked.
+func (s *Store) prune(ctx context.Context, keep store.Retention, limit int) error {
 	return s.runWrite(ctx, "Prune", func(c *call) error {
 		now := c.now()
 		if isSetAndBefore(keep.Now, now) {

@@ -25,7 +25,7 @@ func Queries() []string {
 	return out
 }
 
-// PruneStatements are those of all steps of Prune.
+// PruneStatements are those of all of PruneSteps.
 func PruneStatements() (out []string) {
 	for _, rule := range listPruneRules(store.Retention{Machines: time.Hour}, time.Time{}) {
 		out = append(out, rule.buildDelete())

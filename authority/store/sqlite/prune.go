@@ -81,14 +81,3 @@ func (s *Store) PruneSteps(keep store.Retention) (steps []store.PruneStep) {
 	}
 	return steps
 }
-
-// Prune implements store.Store. It keeps a session while a waiter or a lease that has not ended refers to it.
-func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) error {
-	for _, step := range s.PruneSteps(keep) {
-		_, err := step.Delete(ctx, limit)
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"slices"
@@ -145,6 +146,16 @@ func (b *Bench) grantMany(t testing.TB, scopes []scope.Scope, s lease.Session) {
 	require.NoError(t, err)
 }
 
+// prune runs each step once.
+func (b *Bench) prune(ctx context.Context, keep store.Retention, limit int) error {
+	for _, step := range b.Store.PruneSteps(keep) {
+		if _, err := step.Delete(ctx, limit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func testPruneKeepsYoungAndLiveRecords(t *testing.T, b *Bench) {
 	s := b.openSession(t, "n1", MaxTTL)
 	sc := scopeNamed(t, "pruned")
@@ -162,11 +173,11 @@ func testPruneKeepsYoungAndLiveRecords(t *testing.T, b *Bench) {
 	keep := store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour}
 	ahead := keep
 	ahead.Now = old.EndedAt.Add(time.Minute) // the store's clock is not trusted
-	require.NoError(t, b.Store.Prune(t.Context(), ahead, 100))
+	require.NoError(t, b.prune(t.Context(), ahead, 100))
 	all, err := b.Store.Leases(t.Context(), store.LeaseFilter{Scope: sc, Ended: true})
 	require.NoError(t, err)
 	require.Len(t, all, 2)
-	require.NoError(t, b.Store.Prune(t.Context(), keep, 100))
+	require.NoError(t, b.prune(t.Context(), keep, 100))
 	all, err = b.Store.Leases(t.Context(), store.LeaseFilter{Scope: sc, Ended: true})
 	require.NoError(t, err)
 	require.Equal(t, []lease.Lease{live}, all)
@@ -388,7 +399,7 @@ func testEndedWaitersArePruned(t *testing.T, b *Bench) {
 	waits.WaitUntil = b.Start.Now.Add(-3 * time.Hour)
 	b.writeWaiters(t, waits, old, young)
 	b.writeWaiters(t, old.Leave(b.Start.Now.Add(-2*time.Hour), lease.WaitOver, ""), young.Serve(b.Start.Now))
-	require.NoError(t, b.Store.Prune(t.Context(), store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour}, 100))
+	require.NoError(t, b.prune(t.Context(), store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour}, 100))
 	for _, f := range []store.WaiterFilter{{Ended: true}, {Scope: sc, Ended: true}} {
 		all, err := b.Store.Waiters(t.Context(), f)
 		require.NoError(t, err)

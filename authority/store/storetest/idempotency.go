@@ -292,7 +292,7 @@ func testKeyOrderCausesNoDeadlock(t *testing.T, b *Bench) {
 }
 
 func (b *Bench) pruneOlderThanAnHour(ctx context.Context) error {
-	return b.Store.Prune(ctx, store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour}, 100)
+	return b.prune(ctx, store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour}, 100)
 }
 
 // storeExpiredKey stores a failure whose retention has passed.

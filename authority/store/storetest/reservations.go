@@ -188,7 +188,7 @@ func testPruneKeepsLiveReservations(t *testing.T, b *Bench) {
 	require.NoError(t, err)
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), writeReservationsDecision(alive, old)))
 	left := func(ended time.Duration) int {
-		require.NoError(t, b.Store.Prune(t.Context(), store.Retention{Commands: time.Hour, Ended: ended, Audit: time.Hour}, 100))
+		require.NoError(t, b.prune(t.Context(), store.Retention{Commands: time.Hour, Ended: ended, Audit: time.Hour}, 100))
 		all, err := b.Store.ListReservations(t.Context(), store.ReservationFilter{Ended: true})
 		require.NoError(t, err)
 		return len(all)

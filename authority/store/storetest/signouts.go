@@ -25,7 +25,7 @@ func testSignOut(t *testing.T, b *Bench) {
 	require.True(t, has("expired"))
 	require.False(t, has("other"))
 
-	require.NoError(t, b.Store.Prune(t.Context(), store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour}, 100))
+	require.NoError(t, b.prune(t.Context(), store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour}, 100))
 	require.True(t, has("valid"))
 	require.False(t, has("expired"))
 }
