@@ -53,7 +53,7 @@ func TestSetAside_PassesOverAJobWhoseInstrumentIsReserved(t *testing.T) {
 	w.clock.Advance(time.Millisecond)
 	s.acquireDevices("next", time.Hour, "b", "p")
 	w.passRecheck(s)
-	require.Equal(t, lease.Busy, s.acquireDevices("late", 0, "b").Code, "the board is kept for next")
+	require.Equal(t, lease.Busy, s.acquireDevices("late", 0, "b").Code, "the board is set aside for next")
 
 	s.release(&s.set().Leases[0])
 	require.Equal(t, map[string]string{"b1": "next", "p1": "next"}, s.holders())

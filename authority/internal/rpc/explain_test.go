@@ -45,7 +45,7 @@ func TestFC85_AFreeScopeThatIsKeptForASetNamesWhoGoesFirst(t *testing.T) {
 	require.Equal(t, "queued", other.command(set).GetAnswer().GetCode())
 	state, advice = b.explainScope(free)
 	require.Equal(t, "kept", state)
-	require.Contains(t, advice, `The scope is kept for controller:the set on node node-b`)
+	require.Contains(t, advice, `The scope is set aside for controller:the set on node node-b`)
 	require.Contains(t, advice, "is served first when these are free too: "+busy+". It waits for a set of 2 scopes, and no job may pass it unless the policy sets pass_for. Your request would wait behind it")
 	require.NotContains(t, advice, "Acquire it with")
 	require.Equal(t, "queued", func() string {

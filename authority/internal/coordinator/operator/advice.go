@@ -275,7 +275,7 @@ func describeLastHolder(x Explanation) []string {
 // adviseFirstWaiter names the request that is served first, and the other scopes that it needs.
 func adviseFirstWaiter(x Explanation, place coordinator.QueuedRequest) string {
 	first := place.Waiter
-	text := fmt.Sprintf("The scope is kept for %s on node %s, which has waited since %s and is served first", first.Holder, first.Node, formatTime(first.FirstAskedAt()))
+	text := fmt.Sprintf("The scope is set aside for %s on node %s, which has waited since %s and is served first", first.Holder, first.Node, formatTime(first.FirstAskedAt()))
 	others := slices.DeleteFunc(ScopesOf(place), func(name string) bool { return name == x.Scope.String() })
 	if len(others) > 0 {
 		text += " when these are free too: " + strings.Join(others, ", ")

@@ -9,7 +9,7 @@ import (
 type Chain struct {
 	Waiter *waitqueue.Waiter
 	Busy   []*Scope // that it waits for
-	Kept   []*Scope // that are free, but kept for it while others wait behind it
+	Kept   []*Scope // that are free, but set aside for it while others wait behind it
 }
 
 // Chains returns the first requests that need several scopes and cannot have one of them.

@@ -30,7 +30,7 @@ type Occupancy struct {
 type Availability struct {
 	inventory   *Inventory
 	occupancies map[*Device]Occupancy
-	idle        map[scope.Scope][]*Device // by queue: the free and the kept ones
+	idle        map[scope.Scope][]*Device // by queue: the free ones, and those that are set aside
 }
 
 // NewAvailability takes the occupancies of those devices of inv that are in service.

@@ -29,7 +29,7 @@ func checkOrphanedReservations(f *facts) verdict {
 			v.addFinding(Warning, "Reservation %s of %s needs %s of %s, which now has %d.", r.ID, r.Owner, formatCount(r.Units, "unit"), s, slots).withScope(s).
 				setAdvice("Nobody can use it. Restore the policy, or tell its owner and release it.", release)
 		} else if unused := f.Now.Sub(r.StartsAt); unused > f.limits.UnusedReservation {
-			v.addFinding(Warning, "Reservation %s of %s has kept %s for %s, and nobody has used it.", r.ID, r.Owner, s, formatDuration(unused)).withScope(s).
+			v.addFinding(Warning, "Reservation %s of %s has been active on %s for %s, and nobody has used it.", r.ID, r.Owner, s, formatDuration(unused)).withScope(s).
 				setAdvice("Ask its owner, then release it.", release)
 		}
 	}
