@@ -73,9 +73,7 @@ func Reclaim(s scope.Scope, r lease.Ref) Action {
 		Verb:    VerbReclaim,
 		Scope:   s,
 		Session: r.Session,
-		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.Reclaim(f, p, c, r)
-		},
+		rule:    bind(lease.Reclaim, r),
 	}
 }
 

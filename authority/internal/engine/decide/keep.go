@@ -51,9 +51,7 @@ func GiveBack(sc scope.Scope, r lease.GiveBackRequest) Action {
 		Verb:    VerbGiveBack,
 		Scope:   sc,
 		Session: r.Session,
-		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.GiveBack(f, p, c, r)
-		},
+		rule:    bind(lease.GiveBack, r),
 	}
 	return Action{
 		Verb:       VerbGiveBack,

@@ -23,9 +23,7 @@ func Reserve(s scope.Scope, r lease.ReserveRequest) Action {
 		Verb:            VerbReserve,
 		Scope:           s,
 		allReservations: true,
-		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.Reserve(f, p, c, r)
-		},
+		rule:            bind(lease.Reserve, r),
 	}
 }
 
@@ -36,9 +34,7 @@ func Prolong(s scope.Scope, r lease.ReservationRequest) Action {
 		Scope:           s,
 		allReservations: true,
 		freeze:          freezeIDIfUnscoped(s, r.Seen.ID),
-		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.Prolong(f, p, c, r)
-		},
+		rule:            bind(lease.Prolong, r),
 	}
 }
 
@@ -50,9 +46,7 @@ func Unreserve(s scope.Scope, r lease.ReservationRequest) Action {
 		Scope:           s,
 		allReservations: true,
 		freeze:          freezeIDIfUnscoped(s, r.Seen.ID),
-		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.Unreserve(f, p, c, r)
-		},
+		rule:            bind(lease.Unreserve, r),
 	}
 }
 
