@@ -66,7 +66,7 @@ func cloneLink(l store.AuditLink) store.AuditLink {
 
 // Audit implements store.Store, newest first.
 func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit, error) {
-	return runRead(ctx, s, "Audit", func(db *Database) (out []lease.Audit) {
+	return s.runRead(ctx, "Audit", func(db *Database) (out []lease.Audit) {
 		for _, line := range slices.Backward(db.audit.lines) {
 			if line.Scope == of && len(out) < limit {
 				out = append(out, line.Audit)
@@ -77,7 +77,7 @@ func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit,
 }
 
 func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, error) {
-	return runRead(ctx, s, "FindAudit", func(db *Database) []store.AuditLine {
+	return s.runRead(ctx, "FindAudit", func(db *Database) []store.AuditLine {
 		out := db.audit.find(func(l store.AuditLine) bool {
 			return f.Matches(l.Audit) && (after == nil || f.Compare(*after, l.Key()) < 0)
 		})
@@ -87,7 +87,7 @@ func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store
 }
 
 func (s *Store) CountAudit(ctx context.Context, f store.AuditFilter, most int) (int, error) {
-	return runRead(ctx, s, "CountAudit", func(db *Database) int {
+	return s.runRead(ctx, "CountAudit", func(db *Database) int {
 		return min(len(db.audit.find(func(l store.AuditLine) bool { return f.Matches(l.Audit) })), most)
 	})
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func (s *Store) AuditLines(ctx context.Context, after, through int64, limit int) ([]store.AuditLine, error) {
-	return runRead(ctx, s, "AuditLines", func(db *Database) []store.AuditLine {
+	return s.runRead(ctx, "AuditLines", func(db *Database) []store.AuditLine {
 		from := db.audit.countUpTo(after)
 		return append([]store.AuditLine(nil), firstN(db.audit.lines[from:max(from, db.audit.countUpTo(through))], limit)...)
 	})
@@ -22,11 +22,11 @@ func (s *Store) SettledAudit(ctx context.Context, after int64, limit int) ([]sto
 }
 
 func (s *Store) AuditHead(ctx context.Context) (store.AuditLink, error) {
-	return runRead(ctx, s, "AuditHead", func(db *Database) store.AuditLink { return db.audit.lastLink() })
+	return s.runRead(ctx, "AuditHead", func(db *Database) store.AuditLink { return db.audit.lastLink() })
 }
 
 func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store.AuditLink, error) {
-	return runRead(ctx, s, "AuditLinks", func(db *Database) (out []store.AuditLink) {
+	return s.runRead(ctx, "AuditLinks", func(db *Database) (out []store.AuditLink) {
 		for _, l := range db.audit.links {
 			if l.Number > after && len(out) < limit {
 				out = append(out, cloneLink(l))

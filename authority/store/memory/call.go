@@ -63,7 +63,7 @@ func (s *Store) runWriteWithRetries(ctx context.Context, name string, body func(
 }
 
 // runRead runs query on one snapshot of what was committed.
-func runRead[T any](ctx context.Context, s *Store, name string, query func(*Database) T) (T, error) {
+func (s *Store) runRead[T any](ctx context.Context, name string, query func(*Database) T) (T, error) {
 	var out T
 	err := s.runTransaction(ctx, name, store.ErrUnavailable, func(c *call) error {
 		out = query(c.Database)

@@ -93,7 +93,7 @@ func (db *Database) confirmEffect(c store.Confirmation) bool {
 }
 
 func (s *Store) Effects(ctx context.Context, sc scope.Scope, limit int) ([]lease.Evidence, error) {
-	return runRead(ctx, s, "Effects", func(db *Database) []lease.Evidence {
+	return s.runRead(ctx, "Effects", func(db *Database) []lease.Evidence {
 		rows := slices.Concat(db.settledEffects.of[sc], filterRows(db.openEffects.of[sc], db.hasHeldOrUnsettledLease))
 		return db.effects.cloneRows(firstN(reversed(rows), limit))
 	})
@@ -106,7 +106,7 @@ func (r *records) hasHeldOrUnsettledLease(e *lease.Evidence) bool {
 }
 
 func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lease.Lease, error) {
-	return runRead(ctx, s, "Unsettled", func(db *Database) []lease.Lease { return db.leases.cloneRows(firstN(db.unsettledLeases(sc), limit)) })
+	return s.runRead(ctx, "Unsettled", func(db *Database) []lease.Lease { return db.leases.cloneRows(firstN(db.unsettledLeases(sc), limit)) })
 }
 
 func (r *records) unsettledLeases(sc scope.Scope) []*lease.Lease {

@@ -74,7 +74,7 @@ func (s *Store) Refused(ctx context.Context) ([]store.Node, error) {
 }
 
 func (s *Store) listNodes(ctx context.Context, call string, match func(*nodeRow) bool) ([]store.Node, error) {
-	return runRead(ctx, s, call, func(db *Database) []store.Node {
+	return s.runRead(ctx, call, func(db *Database) []store.Node {
 		rows := db.nodes.scan(match)
 		slices.SortFunc(rows, func(a, b *nodeRow) int {
 			return cmp.Or(strings.Compare(a.Name, b.Name), slices.Compare(a.Tenants, b.Tenants))
@@ -227,7 +227,7 @@ func (s *Store) LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int)
 }
 
 func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
-	return runRead(ctx, s, "JoinTokens", func(db *Database) []store.JoinToken {
+	return s.runRead(ctx, "JoinTokens", func(db *Database) []store.JoinToken {
 		rows := db.tokens.scan(matchAll)
 		slices.SortStableFunc(rows, func(a, b *store.JoinToken) int { return b.MadeAt.Compare(a.MadeAt) })
 		return db.tokens.cloneRows(rows)
@@ -256,7 +256,7 @@ func (s *Store) SaveResetHooks(ctx context.Context, d store.DeclaredHooks) error
 }
 
 func (s *Store) ListResetHooks(ctx context.Context) ([]store.DeclaredHooks, error) {
-	return runRead(ctx, s, "ListResetHooks", func(db *Database) (out []store.DeclaredHooks) {
+	return s.runRead(ctx, "ListResetHooks", func(db *Database) (out []store.DeclaredHooks) {
 		for _, n := range db.nodes.cloneRows(db.nodesWithHooks.rows) {
 			isOwn := func(s *lease.Session) bool { return n.Of(s.Tenants) }
 			if !n.OneJob || slices.ContainsFunc(db.openSessions.of[n.Name], isOwn) {

@@ -14,7 +14,7 @@ import (
 type noteRow struct{ incarnation, note string }
 
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
-	return runRead(ctx, s, "Survey", func(db *Database) store.Survey {
+	return s.runRead(ctx, "Survey", func(db *Database) store.Survey {
 		v := store.Survey{
 			Now:          db.now(),
 			Generation:   db.authority.generation,
@@ -40,7 +40,7 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 }
 
 func (s *Store) Epochs(ctx context.Context, after scope.ID, limit int) ([]store.Epochs, error) {
-	return runRead(ctx, s, "Epochs", func(db *Database) []store.Epochs {
+	return s.runRead(ctx, "Epochs", func(db *Database) []store.Epochs {
 		rows := db.scopes.scan(func(r *lease.Record) bool { return compareHashes(r.Scope.ID(), after) > 0 })
 		slices.SortFunc(rows, func(a, b *lease.Record) int { return compareHashes(a.Scope.ID(), b.Scope.ID()) })
 		return mapSlice(firstN(rows, limit), func(r *lease.Record) store.Epochs {
@@ -55,7 +55,7 @@ func (s *Store) Epochs(ctx context.Context, after scope.ID, limit int) ([]store.
 
 // Replicas implements store.Health. This store has no versions of its schema.
 func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replicas, error) {
-	return runRead(ctx, s, "Replicas", func(db *Database) store.Replicas {
+	return s.runRead(ctx, "Replicas", func(db *Database) store.Replicas {
 		now := db.now()
 		rows := db.replicas.scan(func(r *replicaRow) bool { return now.Sub(r.renewedAt).Abs() <= live })
 		return store.Replicas{
@@ -78,7 +78,7 @@ func (s *Store) PutNote(ctx context.Context, incarnation, note string) error {
 
 // Database implements store.Health. This store has no settings and no disk.
 func (s *Store) Database(ctx context.Context) (store.Database, error) {
-	return runRead(ctx, s, "Database", func(*Database) store.Database { return store.Database{} })
+	return s.runRead(ctx, "Database", func(*Database) store.Database { return store.Database{} })
 }
 
 func (s *Store) ProbeKeys(ctx context.Context) error {

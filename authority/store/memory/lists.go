@@ -69,17 +69,17 @@ func (r *records) selectLeases(f store.LeaseFilter) []*lease.Lease {
 }
 
 func (s *Store) Leases(ctx context.Context, f store.LeaseFilter) ([]lease.Lease, error) {
-	return runRead(ctx, s, "Leases", func(db *Database) []lease.Lease {
+	return s.runRead(ctx, "Leases", func(db *Database) []lease.Lease {
 		return db.leases.cloneRows(pageAfterCursor(db.selectLeases(f), f.Cursor, compareNewestFirst, f.After, f.Limit))
 	})
 }
 
 func (s *Store) CountLeases(ctx context.Context, f store.LeaseFilter) (int, error) {
-	return runRead(ctx, s, "CountLeases", func(db *Database) int { return len(db.selectLeases(f)) })
+	return s.runRead(ctx, "CountLeases", func(db *Database) int { return len(db.selectLeases(f)) })
 }
 
 func (s *Store) LeaseIDBefore(ctx context.Context, id string, n int) (string, error) {
-	return runRead(ctx, s, "LeaseIDBefore", func(db *Database) string {
+	return s.runRead(ctx, "LeaseIDBefore", func(db *Database) string {
 		older := db.leases.scan(func(l *lease.Lease) bool { return id == "" || l.ID < id })
 		if len(older) < n {
 			return ""
@@ -90,7 +90,7 @@ func (s *Store) LeaseIDBefore(ctx context.Context, id string, n int) (string, er
 }
 
 func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[string]int, error) {
-	return runRead(ctx, s, "HeldBySession", func(db *Database) map[string]int {
+	return s.runRead(ctx, "HeldBySession", func(db *Database) map[string]int {
 		held := map[string]int{}
 		for _, l := range db.selectLeases(store.LeaseFilter{Scopes: of}) {
 			held[l.Session]++
@@ -100,7 +100,7 @@ func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[stri
 }
 
 func (s *Store) CountClosed(ctx context.Context, of store.Selection) (int, error) {
-	return runRead(ctx, s, "CountClosed", func(db *Database) int {
+	return s.runRead(ctx, "CountClosed", func(db *Database) int {
 		return len(filterRows(db.closedScopes.rows, func(r *lease.Record) bool { return of.Selects(r.Scope.String()) }))
 	})
 }
@@ -122,17 +122,17 @@ func (r *records) selectWaiters(f store.WaiterFilter) []*waitqueue.Waiter {
 }
 
 func (s *Store) Waiters(ctx context.Context, f store.WaiterFilter) ([]waitqueue.Waiter, error) {
-	return runRead(ctx, s, "Waiters", func(db *Database) []waitqueue.Waiter {
+	return s.runRead(ctx, "Waiters", func(db *Database) []waitqueue.Waiter {
 		return db.waiters.cloneRows(pageAfterCursor(db.selectWaiters(f), f.Cursor, compareQueueOrder, f.After, f.Limit))
 	})
 }
 
 func (s *Store) CountWaiters(ctx context.Context, f store.WaiterFilter) (int, error) {
-	return runRead(ctx, s, "CountWaiters", func(db *Database) int { return len(db.selectWaiters(f)) })
+	return s.runRead(ctx, "CountWaiters", func(db *Database) int { return len(db.selectWaiters(f)) })
 }
 
 func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQueue]int, error) {
-	return runRead(ctx, s, "Positions", func(db *Database) map[store.InQueue]int {
+	return s.runRead(ctx, "Positions", func(db *Database) map[store.InQueue]int {
 		positions := map[store.InQueue]int{}
 		for _, w := range filterRows(db.waiters.lookup(requests), isWaiting) {
 			for _, sc := range w.Scopes() {
@@ -160,13 +160,13 @@ func (r *records) selectReservations(f store.ReservationFilter) []*reservation.R
 }
 
 func (s *Store) ListReservations(ctx context.Context, f store.ReservationFilter) ([]reservation.Reservation, error) {
-	return runRead(ctx, s, "Promises", func(db *Database) []reservation.Reservation {
+	return s.runRead(ctx, "Promises", func(db *Database) []reservation.Reservation {
 		return db.reservations.cloneRows(pageAfterCursor(db.selectReservations(f), f.Cursor, compareNewestFirst, f.After, f.Limit))
 	})
 }
 
 func (s *Store) CountReservations(ctx context.Context, f store.ReservationFilter) (int, error) {
-	return runRead(ctx, s, "CountReservations", func(db *Database) int { return len(db.selectReservations(f)) })
+	return s.runRead(ctx, "CountReservations", func(db *Database) int { return len(db.selectReservations(f)) })
 }
 
 func (r *records) selectKeys(f store.KeyFilter) []*idempotency.Record {
@@ -177,17 +177,17 @@ func (r *records) selectKeys(f store.KeyFilter) []*idempotency.Record {
 }
 
 func (s *Store) Keys(ctx context.Context, f store.KeyFilter) ([]idempotency.Record, error) {
-	return runRead(ctx, s, "Keys", func(db *Database) []idempotency.Record {
+	return s.runRead(ctx, "Keys", func(db *Database) []idempotency.Record {
 		return db.keys.cloneRows(pageAfterCursor(db.selectKeys(f), f.Cursor, compareNewestFirst, f.After, f.Limit))
 	})
 }
 
 func (s *Store) CountKeys(ctx context.Context, f store.KeyFilter) (int, error) {
-	return runRead(ctx, s, "CountKeys", func(db *Database) int { return len(db.selectKeys(f)) })
+	return s.runRead(ctx, "CountKeys", func(db *Database) int { return len(db.selectKeys(f)) })
 }
 
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
-	return runRead(ctx, s, "LastLeases", func(db *Database) map[scope.Scope][]lease.Lease {
+	return s.runRead(ctx, "LastLeases", func(db *Database) map[scope.Scope][]lease.Lease {
 		out := make(map[scope.Scope][]lease.Lease, len(scopes))
 		for _, sc := range scopes {
 			all := db.leasesOfScope.of[sc]
@@ -198,7 +198,7 @@ func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (ma
 }
 
 func (s *Store) LastJobs(ctx context.Context, scopes []scope.Scope) (map[scope.Scope][]lease.Lease, error) {
-	return runRead(ctx, s, "LastJobs", func(db *Database) map[scope.Scope][]lease.Lease {
+	return s.runRead(ctx, "LastJobs", func(db *Database) map[scope.Scope][]lease.Lease {
 		out := make(map[scope.Scope][]lease.Lease, len(scopes))
 		for _, sc := range scopes {
 			rec, _ := db.scopes.get(sc)
@@ -220,14 +220,14 @@ func (s *Store) LastJobs(ctx context.Context, scopes []scope.Scope) (map[scope.S
 }
 
 func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
-	return runRead(ctx, s, "OpenEffects", func(db *Database) []lease.Evidence {
+	return s.runRead(ctx, "OpenEffects", func(db *Database) []lease.Evidence {
 		return db.effects.cloneRows(db.effects.scan(func(e *lease.Evidence) bool { return e.Unresolved() && db.hasHeldOrUnsettledLease(e) }))
 	})
 }
 
 func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
 	search := store.ParseSearch(text)
-	found, err := runRead(ctx, s, "FindScopes", func(db *Database) []lease.Record {
+	found, err := s.runRead(ctx, "FindScopes", func(db *Database) []lease.Record {
 		return db.scopes.cloneRows(db.scopes.scan(func(r *lease.Record) bool {
 			return r.Epoch > 0 && of.Selects(r.Scope.String()) && search.MatchesText(r.Scope.String())
 		}))
@@ -237,7 +237,7 @@ func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string,
 }
 
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
-	found, err := runRead(ctx, s, "Ordinals", func(db *Database) []lease.Record {
+	found, err := s.runRead(ctx, "Ordinals", func(db *Database) []lease.Record {
 		return db.scopes.cloneRows(db.scopes.scan(func(r *lease.Record) bool {
 			return r.HighestOrdinal() != 0 && of.Selects(r.Scope.String()) && r.Scope.ID().Compare(after) > 0
 		}))
@@ -247,14 +247,14 @@ func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID
 }
 
 func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
-	return runRead(ctx, s, "EffectsUnder", func(db *Database) []lease.Evidence {
+	return s.runRead(ctx, "EffectsUnder", func(db *Database) []lease.Evidence {
 		all := slices.Concat(db.settledEffects.of[l.Scope], db.openEffects.of[l.Scope])
 		return db.effects.cloneRows(firstN(reversed(filterRows(all, func(e *lease.Evidence) bool { return e.Effect.Lease == l.ID })), limit))
 	})
 }
 
 func (s *Store) Usage(ctx context.Context) ([]store.QuotaItem, error) {
-	return runRead(ctx, s, "Usage", func(db *Database) (out []store.QuotaItem) {
+	return s.runRead(ctx, "Usage", func(db *Database) (out []store.QuotaItem) {
 		for _, l := range db.leases.scan(func(l *lease.Lease) bool { return l.State != lease.Ended && l.Session != "" }) {
 			out = append(out, store.QuotaItem{ID: l.ID, Session: l.Session, Tenant: l.Scope.Tenant()})
 		}

@@ -102,7 +102,7 @@ func (r *records) deadlockCandidates(named []string) ([]waitqueue.Waiter, []leas
 
 func (s *Store) Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, error) {
 	var lineageLeases []lease.Lease
-	waiters, err := runRead(ctx, s, "Ring", func(db *Database) (waiters []waitqueue.Waiter) {
+	waiters, err := s.runRead(ctx, "Ring", func(db *Database) (waiters []waitqueue.Waiter) {
 		waiters, lineageLeases = db.deadlockCandidates(nil)
 		return waiters
 	})
@@ -111,7 +111,7 @@ func (s *Store) Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, er
 
 func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key, most, limit int) (int, []waitqueue.Waiter, error) {
 	var n int
-	nearest, err := runRead(ctx, s, "Ahead", func(db *Database) []waitqueue.Waiter {
+	nearest, err := s.runRead(ctx, "Ahead", func(db *Database) []waitqueue.Waiter {
 		next := db.waitingAt.of[queuePart{sc, store.SectionNext}]
 		n, _ = slices.BinarySearchFunc(next, before, func(w *waitqueue.Waiter, k waitqueue.Key) int { return w.Key().Compare(k) })
 		return db.waiters.cloneRows(reversed(next[max(n-limit, 0):n]))

@@ -58,18 +58,18 @@ func (r *records) endedLeases(session string, known []string) []store.EndedLease
 }
 
 func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, error) {
-	return runRead(ctx, s, "Scope", func(db *Database) store.ScopeView {
+	return s.runRead(ctx, "Scope", func(db *Database) store.ScopeView {
 		held := db.heldOfScope.of[sc]
 		return store.ScopeView{Record: db.scopeRecord(sc), Leases: db.leases.cloneRows(held), Sessions: db.sessionsByID(holderSessions(held))}
 	})
 }
 
 func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
-	return runRead(ctx, s, "Closed", func(db *Database) []lease.Record { return db.scopes.cloneRows(firstN(db.closedScopes.rows, limit)) })
+	return s.runRead(ctx, "Closed", func(db *Database) []lease.Record { return db.scopes.cloneRows(firstN(db.closedScopes.rows, limit)) })
 }
 
 func (s *Store) ClosedAfter(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
-	return runRead(ctx, s, "Closed", func(db *Database) []lease.Record {
+	return s.runRead(ctx, "Closed", func(db *Database) []lease.Record {
 		rows := filterRows(db.closedScopes.rows, func(r *lease.Record) bool { return r.Scope.ID().Compare(after) > 0 && of.Selects(r.Scope.String()) })
 		slices.SortFunc(rows, func(a, b *lease.Record) int { return a.Scope.ID().Compare(b.Scope.ID()) })
 		return db.scopes.cloneRows(applyLimit(rows, limit))
@@ -78,11 +78,11 @@ func (s *Store) ClosedAfter(ctx context.Context, of store.Selection, after scope
 
 // Sessions implements store.Store: those that have not ended, by node.
 func (s *Store) Sessions(ctx context.Context) ([]lease.Session, error) {
-	return runRead(ctx, s, "Sessions", func(db *Database) []lease.Session { return db.sessionsByNode(isOpen) })
+	return s.runRead(ctx, "Sessions", func(db *Database) []lease.Session { return db.sessionsByNode(isOpen) })
 }
 
 func (s *Store) SessionsSince(ctx context.Context, at time.Time) ([]lease.Session, error) {
-	return runRead(ctx, s, "SessionsSince", func(db *Database) []lease.Session {
+	return s.runRead(ctx, "SessionsSince", func(db *Database) []lease.Session {
 		return db.sessionsByNode(func(s *lease.Session) bool { return isOpen(s) || !s.EndedAt.Before(at) })
 	})
 }
@@ -112,7 +112,7 @@ func (h dueClock) isSessionOverdue(s *lease.Session, grace time.Duration) bool {
 }
 
 func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error) {
-	return runRead(ctx, s, "Due", func(db *Database) []scope.Scope {
+	return s.runRead(ctx, "Due", func(db *Database) []scope.Scope {
 		due := db.dueScopes(dueClock{now: db.now(), maxTTL: s.opts.MaxTTL}, grace)
 		if len(due) <= limit {
 			return due
@@ -175,7 +175,7 @@ func (r *records) isWaiterDue(h dueClock, w *waitqueue.Waiter) bool {
 }
 
 func (s *Store) Lease(ctx context.Context, id string) (*lease.Lease, error) {
-	return runRead(ctx, s, "Lease", func(db *Database) *lease.Lease {
+	return s.runRead(ctx, "Lease", func(db *Database) *lease.Lease {
 		if l, ok := db.leases.get(id); ok {
 			return &l
 		}

@@ -75,7 +75,7 @@ func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error
 }
 
 func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error) {
-	row, err := runRead(ctx, s, "Refusal", func(db *Database) refusalRow { return db.refusals.records[id] })
+	row, err := s.runRead(ctx, "Refusal", func(db *Database) refusalRow { return db.refusals.records[id] })
 	if err != nil || row.id == "" {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error)
 }
 
 func (s *Store) LatestRefusals(ctx context.Context, of store.Selection, limit int) ([]refusal.Record, error) {
-	rows, err := runRead(ctx, s, "LatestRefusals", func(db *Database) []refusalRow {
+	rows, err := s.runRead(ctx, "LatestRefusals", func(db *Database) []refusalRow {
 		return firstN(db.refusals.findNewestFirst(func(r refusalRow) bool { return of.Selects(r.scope.String()) }), limit)
 	})
 	out := make([]refusal.Record, len(rows))
@@ -95,7 +95,7 @@ func (s *Store) LatestRefusals(ctx context.Context, of store.Selection, limit in
 }
 
 func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
-	return runRead(ctx, s, "CountTurnedAway", func(db *Database) map[scope.Scope]int {
+	return s.runRead(ctx, "CountTurnedAway", func(db *Database) map[scope.Scope]int {
 		out := map[scope.Scope]int{}
 		for key, count := range db.refusals.counts {
 			if from, wanted := since[key.scope]; wanted && !count.at.Before(from) {

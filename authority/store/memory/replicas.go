@@ -327,7 +327,7 @@ func (db *Database) saveReplicas(inc store.Incarnation, st store.ReplicaStatus, 
 }
 
 func (s *Store) ReadRoster(ctx context.Context) (store.Roster, error) {
-	return runRead(ctx, s, "ReadRoster", func(*Database) store.Roster {
+	return s.runRead(ctx, "ReadRoster", func(*Database) store.Roster {
 		r := s.roster()
 		if s.own.Replica == "" { // two processes never share a marker here
 			r.Ended = s.lastMarker().Replica
@@ -374,7 +374,7 @@ func (s *Store) ChangeRoster(ctx context.Context, change func(store.Roster) []st
 }
 
 func (s *Store) ReadDataLoss(ctx context.Context) (*lease.DataLoss, error) {
-	return runRead(ctx, s, "ReadDataLoss", func(db *Database) *lease.DataLoss { return db.authority.dataLoss })
+	return s.runRead(ctx, "ReadDataLoss", func(db *Database) *lease.DataLoss { return db.authority.dataLoss })
 }
 
 func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
@@ -397,7 +397,7 @@ func (s *Store) CountClockStep(ctx context.Context) (count int64, err error) {
 }
 
 func (s *Store) ReadServedTime(ctx context.Context, limit int) (store.ServedTimeRecords, error) {
-	return runRead(ctx, s, "ReadServedTime", func(db *Database) store.ServedTimeRecords {
+	return s.runRead(ctx, "ReadServedTime", func(db *Database) store.ServedTimeRecords {
 		holds := map[string]bool{}
 		for _, l := range db.leases.scan(func(l *lease.Lease) bool { return l.State != lease.Ended }) {
 			holds[l.Session] = true

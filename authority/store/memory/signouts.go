@@ -21,7 +21,7 @@ func (s *Store) PutSignOut(ctx context.Context, session string, expires time.Tim
 }
 
 func (s *Store) HasSignOut(ctx context.Context, session string) (bool, error) {
-	return runRead(ctx, s, "HasSignOut", func(db *Database) bool {
+	return s.runRead(ctx, "HasSignOut", func(db *Database) bool {
 		_, exists := db.commands.get(signOutKey(session))
 		return exists
 	})

@@ -184,7 +184,7 @@ func (db *Database) readChangedRecord(row *changeRow) store.ChangedRecord {
 }
 
 func (s *Store) ReadCopies(ctx context.Context) (version, text string, err error) {
-	row, err := runRead(ctx, s, "ReadCopies", func(db *Database) replicationRow { return db.authority.replication })
+	row, err := s.runRead(ctx, "ReadCopies", func(db *Database) replicationRow { return db.authority.replication })
 	return row.version, row.copies, err
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error) {
-	return runRead(ctx, s, "LeasesEndedIn", func(db *Database) []lease.Lease {
+	return s.runRead(ctx, "LeasesEndedIn", func(db *Database) []lease.Lease {
 		ended := db.leases.scan(func(l *lease.Lease) bool {
 			return !isHeld(l) && !l.EndedAt.Before(from) && l.EndedAt.Before(until)
 		})
@@ -20,7 +20,7 @@ func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit 
 }
 
 func (s *Store) TrendCursor(ctx context.Context) (string, error) {
-	return runRead(ctx, s, "TrendCursor", func(db *Database) string { return db.trendCursor })
+	return s.runRead(ctx, "TrendCursor", func(db *Database) string { return db.trendCursor })
 }
 
 func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store.TrendSum) (isAdded bool, _ error) {
@@ -49,7 +49,7 @@ func (s *Store) ResetTrends(ctx context.Context, old string) error {
 }
 
 func (s *Store) TrendSums(ctx context.Context, q store.TrendQuery) (sums []store.TrendSum, cursor string, _ error) {
-	groups, err := runRead(ctx, s, "TrendSums", func(db *Database) map[store.TrendKey]store.TrendFigures {
+	groups, err := s.runRead(ctx, "TrendSums", func(db *Database) map[store.TrendKey]store.TrendFigures {
 		cursor = db.trendCursor
 		return db.groupTrendSums(q)
 	})

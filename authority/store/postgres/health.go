@@ -20,22 +20,22 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 			err = allocateSurvey(ctx, tx, &v, limit)
 		}
 		r := &snapshotReader{ctx: ctx, tx: tx, err: translateError(err)}
-		appendQueryRows(r, &v.Leases, sqlread.NewLeaseScanner(), `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.state <> 'ended' LIMIT $1`, limit)
-		appendQueryRows(r, &v.Unsettled, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.unsettled LIMIT $1`, limit)
+		r.appendRows(&v.Leases, sqlread.NewLeaseScanner(), `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.state <> 'ended' LIMIT $1`, limit)
+		r.appendRows(&v.Unsettled, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.unsettled LIMIT $1`, limit)
 		// The inner LIMIT keeps the planner from joining the whole table of effects.
-		appendQueryRows(r, &v.Calls, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM lease l,
+		r.appendRows(&v.Calls, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM lease l,
 			LATERAL (SELECT * FROM effect WHERE lease = l.id AND certainty < 2 LIMIT $1) e WHERE l.unsettled LIMIT $1`, limit)
-		appendQueryRows(r, &v.Waiters, sqlread.ScanWaiter, `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT $1`, limit)
-		appendQueryRows(r, &v.Reservations, sqlread.ScanReservation, `SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.state IN ('pending', 'active') LIMIT $1`, limit)
-		appendQueryRows(r, &v.Sessions, sqlread.NewSessionScanner(), `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' LIMIT $1`, limit)
-		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, namedSessions, v.MissingSessions())
+		r.appendRows(&v.Waiters, sqlread.ScanWaiter, `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT $1`, limit)
+		r.appendRows(&v.Reservations, sqlread.ScanReservation, `SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.state IN ('pending', 'active') LIMIT $1`, limit)
+		r.appendRows(&v.Sessions, sqlread.NewSessionScanner(), `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' LIMIT $1`, limit)
+		r.appendRows(&v.Sessions, sqlread.ScanSession, namedSessions, v.MissingSessions())
 		v.Nodes = slices.Grow(v.Nodes, len(v.Sessions))
-		appendQueryRows(r, &v.Nodes, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ANY($1::text[])`, v.NodeKeys())
-		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE state <> 'open' LIMIT $1`, limit)
+		r.appendRows(&v.Nodes, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ANY($1::text[])`, v.NodeKeys())
+		r.appendRows(&v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE state <> 'open' LIMIT $1`, limit)
 		missing := v.MissingScopes()
 		v.Scopes = slices.Grow(v.Scopes, len(missing))
 		for page := range slices.Chunk(missing, scopesPerQuery) {
-			appendQueryRows(r, &v.Scopes, sqlread.NewRecordScanner(), `SELECT `+sqlread.RecordColumns+` FROM scope WHERE id = ANY($1::bytea[])`, columnArray(page, scopeKey))
+			r.appendRows(&v.Scopes, sqlread.NewRecordScanner(), `SELECT `+sqlread.RecordColumns+` FROM scope WHERE id = ANY($1::bytea[])`, columnArray(page, scopeKey))
 		}
 		return r.err
 	})
@@ -65,8 +65,8 @@ type snapshotReader struct {
 	err error
 }
 
-// appendQueryRows appends the rows of a query to a list.
-func appendQueryRows[T any](r *snapshotReader, list *[]T, scan sqlread.ScanFunc[T], query string, args ...any) {
+// appendRows appends the rows of a query to a list.
+func (r *snapshotReader) appendRows[T any](list *[]T, scan sqlread.ScanFunc[T], query string, args ...any) {
 	if r.err != nil {
 		return
 	}

@@ -43,7 +43,7 @@ func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error)
 }
 
 func (s *Store) LatestRefusals(ctx context.Context, of store.Selection, limit int) ([]refusal.Record, error) {
-	return readList(ctx, s, listDialect().Refusals(of, limit), sqlread.ScanRefusal)
+	return s.readList(ctx, listDialect().Refusals(of, limit), sqlread.ScanRefusal)
 }
 
 func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {

@@ -39,16 +39,16 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 		err := decoder{tx.QueryRowContext(ctx, `SELECT generation, cut_at FROM authority`)}.Decode(&v.Generation, &v.DataLossAt)
 		v.Now = s.now()
 		r := &snapshotReader{ctx: ctx, tx: tx, err: translateError(err)}
-		appendQueryRows(r, &v.Leases, sqlread.NewLeaseScanner(), surveyLeases, limit)
-		appendQueryRows(r, &v.Unsettled, sqlread.ScanLease, surveyUnsettled, limit)
-		appendQueryRows(r, &v.Calls, sqlread.ScanEvidence, surveyCalls, limit)
-		appendQueryRows(r, &v.Waiters, sqlread.ScanWaiter, surveyWaiters, limit)
-		appendQueryRows(r, &v.Reservations, sqlread.ScanReservation, surveyReservations, limit)
-		appendQueryRows(r, &v.Sessions, sqlread.NewSessionScanner(), surveySessions, limit)
-		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, namedSessions, toJSON(v.MissingSessions()))
-		appendQueryRows(r, &v.Nodes, sqlread.ScanNode, namedNodes, toJSON(v.NodeKeys()))
-		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, surveyClosed, limit)
-		appendQueryRows(r, &v.Scopes, sqlread.NewRecordScanner(), namedScopes, toJSON(formatScopeIDs(v.MissingScopes())))
+		r.appendRows(&v.Leases, sqlread.NewLeaseScanner(), surveyLeases, limit)
+		r.appendRows(&v.Unsettled, sqlread.ScanLease, surveyUnsettled, limit)
+		r.appendRows(&v.Calls, sqlread.ScanEvidence, surveyCalls, limit)
+		r.appendRows(&v.Waiters, sqlread.ScanWaiter, surveyWaiters, limit)
+		r.appendRows(&v.Reservations, sqlread.ScanReservation, surveyReservations, limit)
+		r.appendRows(&v.Sessions, sqlread.NewSessionScanner(), surveySessions, limit)
+		r.appendRows(&v.Sessions, sqlread.ScanSession, namedSessions, toJSON(v.MissingSessions()))
+		r.appendRows(&v.Nodes, sqlread.ScanNode, namedNodes, toJSON(v.NodeKeys()))
+		r.appendRows(&v.Scopes, sqlread.ScanRecord, surveyClosed, limit)
+		r.appendRows(&v.Scopes, sqlread.NewRecordScanner(), namedScopes, toJSON(formatScopeIDs(v.MissingScopes())))
 		return r.err
 	})
 	return v, err
@@ -61,8 +61,8 @@ type snapshotReader struct {
 	err error
 }
 
-// appendQueryRows appends the rows of a query to a list.
-func appendQueryRows[T any](r *snapshotReader, list *[]T, scan sqlread.ScanFunc[T], query string, args ...any) {
+// appendRows appends the rows of a query to a list.
+func (r *snapshotReader) appendRows[T any](list *[]T, scan sqlread.ScanFunc[T], query string, args ...any) {
 	if r.err != nil {
 		return
 	}
