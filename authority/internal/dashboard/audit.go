@@ -42,8 +42,8 @@ type auditData struct {
 
 func (d *Dashboard) showAuditPage(r *request) (view, error) {
 	data := &auditData{
-		By:        newFilterSelect(r, "Done by", "by", "people", "nodes", everybody),
-		What:      newFilterSelect(r, "What", "action", auditTopicNames()...),
+		By:        r.newFilterSelect("Done by", "by", "people", "nodes", everybody),
+		What:      r.newFilterSelect("What", "action", auditTopicNames()...),
 		SinceText: cmp.Or(r.Value("since"), defaultSince),
 	}
 	q, err := data.parseQuery(r)
@@ -65,7 +65,7 @@ func (d *Dashboard) showAuditPage(r *request) (view, error) {
 		return view{File: &file{Type: "text/plain; charset=utf-8", Write: func(w io.Writer) error { return writeAuditReport(w, data.Rows, lines) }}}, nil
 	}
 	data.Forced = len(filterRows(data.Rows, auditRow.isForced))
-	data.Pager = newStorePager(r, lines)
+	data.Pager = r.newStorePager(lines)
 	data.Chain, err = d.Operator.AuditChain(r.Context(), r.User)
 	v := view{Template: "audit", Nav: "audit", Data: data}
 	if data.By.selectsAll() { // the lines of nodes come too fast to be followed

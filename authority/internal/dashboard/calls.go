@@ -28,13 +28,13 @@ func keyStateFilterOptions() ([]string, []idempotency.State) {
 
 func (d *Dashboard) showCallsPage(r *request) (view, error) {
 	words, states := keyStateFilterOptions()
-	data := callsData{Calls: firstN(r.Board.Calls, maxSingleRows), State: newFilterSelect(r, "State", "state", words...)}
+	data := callsData{Calls: firstN(r.Board.Calls, maxSingleRows), State: r.newFilterSelect("State", "state", words...)}
 	q := operator.KeyQuery{State: states[slices.Index(words, data.State.Chosen)], Operation: r.Value("q"), Page: r.storePageRequest()}
 	if tenant, operation, both := strings.Cut(q.Operation, "/"); both {
 		q.Tenant, q.Operation = tenant, operation
 	}
 	keys, err := d.Operator.Keys(r.Context(), r.User, q)
-	data.Keys, data.Pager = keys.Rows, newStorePager(r, keys)
+	data.Keys, data.Pager = keys.Rows, r.newStorePager(keys)
 	return view{Template: "calls", Nav: "calls", Shape: fixedShape, Data: data}, err
 }
 

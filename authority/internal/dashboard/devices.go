@@ -30,7 +30,7 @@ func (d *Dashboard) showDevicesPage(r *request) (view, error) {
 		return view{}, err
 	}
 	data := devicesData{All: all.Total, Free: len(filterRows(all.Rows, func(d operator.Device) bool { return d.State == operator.StatusFree }))}
-	data.Rows, data.Pager = paginateRows(r, filterRows(all.Rows, func(d operator.Device) bool {
+	data.Rows, data.Pager = r.paginateRows(filterRows(all.Rows, func(d operator.Device) bool {
 		texts := slices.Concat(d.Nodes, []string{d.Scope.String(), string(d.Labels), string(d.State)})
 		for _, l := range d.Leases {
 			texts = append(texts, l.Holder.String(), l.Node)
@@ -77,7 +77,7 @@ func (d *Dashboard) showDrainForm(r *request) (view, error) {
 	want.Why = cmp.Or(want.Why, "drained") // the preview does not wait for a reason
 	forecast, err := d.forecastReservation(r, want)
 	data := drainData{scopeData: s}
-	data.Preview, err = toPreview(r, forecast, err)
+	data.Preview, err = r.toPreview(forecast, err)
 	return view{Template: "drain", Nav: "devices", Data: data}, err
 }
 

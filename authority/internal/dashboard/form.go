@@ -153,7 +153,7 @@ func (r *request) IsResent() bool { return r.Method == http.MethodPost || r.asks
 
 // toPreview returns nil where a form has no preview: the user may not decide, or a field is wrong. The
 // form then says why.
-func toPreview[T any](r *request, forecast T, err error) (*T, error) {
+func (r *request) toPreview[T any](forecast T, err error) (*T, error) {
 	switch {
 	case err == nil:
 		return &forecast, nil

@@ -40,9 +40,9 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 		return view{}, err
 	}
 	data := leasesData{
-		Kind:   newFilterSelect(r, "Kind", "kind", append([]scope.Kind{"all"}, scope.Kinds()...)...),
-		Waited: newFilterSelect(r, "Waiting", "waiting", "any", "somebody"),
-		State: newFilterSelect(r, "State", "state", "all", overview.Owned, overview.Overdue, overview.Silent, overview.Uncertain, overview.Flapping,
+		Kind:   r.newFilterSelect("Kind", "kind", append([]scope.Kind{"all"}, scope.Kinds()...)...),
+		Waited: r.newFilterSelect("Waiting", "waiting", "any", "somebody"),
+		State: r.newFilterSelect("State", "state", "all", overview.Owned, overview.Overdue, overview.Silent, overview.Uncertain, overview.Flapping,
 			overview.Draining, overview.Cleaning, overview.Claimed, stateEnded),
 	}
 	if err := data.checkFiltersApply(r); err != nil {
@@ -57,12 +57,12 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 		return v, d.loadEndedLeases(r, &data)
 	}
 	rows := filterRows(r.Board.Leases, func(h *overview.Held) bool { return data.matchesFilter(h, q, r.Value("node")) })
-	sortByRequestedColumn(r, rows, leaseSortOrders())
+	r.sortByRequestedColumn(rows, leaseSortOrders())
 	if r.Value("as") == "csv" {
 		return toHeldLeasesExport(rows).toView(r), nil
 	}
 	data.Overdue = len(filterRows(rows, func(h *overview.Held) bool { return h.State == overview.Overdue }))
-	data.Rows, data.Pager = paginateRows(r, rows)
+	data.Rows, data.Pager = r.paginateRows(rows)
 	if len(rows) == 0 {
 		data.Similar = findSimilarScope(r.Board, q)
 	}
@@ -133,7 +133,7 @@ func (d *Dashboard) loadEndedLeases(r *request, data *leasesData) error {
 	for _, row := range found.Rows {
 		data.Ended = append(data.Ended, row.Lease)
 	}
-	data.Pager = newStorePager(r, found)
+	data.Pager = r.newStorePager(found)
 	data.IsPartial = found.IsPartial
 	data.OnlyScope = q.Scope
 	return err

@@ -35,7 +35,7 @@ func (d *Dashboard) showLeasePage(r *request) (view, error) {
 			return view{}, err
 		}
 	}
-	data.Rows, data.Pager = paginateRows(r, history.Effects)
+	data.Rows, data.Pager = r.paginateRows(history.Effects)
 	return view{Template: "lease", Nav: "leases", Shape: fixedShape, Data: data}, nil
 }
 
@@ -71,7 +71,7 @@ func (d *Dashboard) showWaitingPage(r *request) (view, error) {
 	rows := filterRows(r.Board.Queues, func(s *overview.Scope) bool {
 		return q.matchesAny(s.Name) || slices.ContainsFunc(s.Queue, func(w *waitqueue.Waiter) bool { return q.MatchesWaiter(w, s.Scope) })
 	})
-	sortByRequestedColumn(r, rows, map[string]func(a, b *overview.Scope) int{
+	r.sortByRequestedColumn(rows, map[string]func(a, b *overview.Scope) int{
 		"waiting": func(a, b *overview.Scope) int { return cmp.Compare(len(b.Queue), len(a.Queue)) },
 		"longest": func(a, b *overview.Scope) int { return a.Oldest.Compare(b.Oldest) },
 	})
@@ -82,7 +82,7 @@ func (d *Dashboard) showWaitingPage(r *request) (view, error) {
 		Chains:  r.Board.Chains(shownChains),
 		Lost:    d.Overview.Losses(r.Context(), r.User),
 	}
-	data.Rows, data.Pager = paginateRows(r, rows)
+	data.Rows, data.Pager = r.paginateRows(rows)
 	return view{Template: "waiting", Nav: "waiting", Shape: fixedShape, Data: data}, nil
 }
 

@@ -27,7 +27,7 @@ type pager struct {
 func (p pager) IsWholeList() bool { return p.To == p.Total && !p.MoreThanTotal }
 
 // paginateRows returns the rows of this page, of a list that is in memory.
-func paginateRows[T any](r *request, rows []T) ([]T, pager) {
+func (r *request) paginateRows[T any](rows []T) ([]T, pager) {
 	from, _ := strconv.Atoi(r.Value("after")) // anything else is the first page
 	from = max(min(from, (len(rows)-1)/pageRows*pageRows), 0)
 	to := min(from+pageRows, len(rows))
@@ -46,7 +46,7 @@ func (r *request) storePageRequest() page.Request {
 	return page.Request{Token: r.Value("after"), Limit: pageRows, Count: page.CountBriefly}
 }
 
-func newStorePager[T any](r *request, of page.Of[T]) pager {
+func (r *request) newStorePager[T any](of page.Of[T]) pager {
 	p := pager{To: len(of.Rows), Total: of.Total, MoreThanTotal: of.MoreThanTotal}
 	if r.Value("after") == "" {
 		p.From = 1
@@ -99,7 +99,7 @@ func formatLabel(value string) string {
 	return cmp.Or(map[string]string{"people": "operators", "somebody": "with waiters", "shaky": "unstable", "well": "healthy", "owned": "held"}[value], value)
 }
 
-func newFilterSelect[T ~string](r *request, label, name string, options ...T) filterSelect {
+func (r *request) newFilterSelect[T ~string](label, name string, options ...T) filterSelect {
 	c := filterSelect{Label: label, Name: name, Chosen: string(options[0])}
 	for _, o := range options {
 		c.Options = append(c.Options, string(o))
@@ -135,7 +135,7 @@ func firstN[T any](rows []T, n int) []T { return rows[:min(len(rows), n)] }
 
 // sortByRequestedColumn sorts rows in place by the column that the request names. Without one they
 // keep their order.
-func sortByRequestedColumn[T any](r *request, rows []T, columns map[string]func(a, b T) int) {
+func (r *request) sortByRequestedColumn[T any](rows []T, columns map[string]func(a, b T) int) {
 	names := append(slices.Sorted(maps.Keys(columns)), "state") // the order that the rows have
 	if compare := columns[r.readFilter("sort", names)]; compare != nil {
 		slices.SortStableFunc(rows, compare)

@@ -76,14 +76,14 @@ func (d *Dashboard) showNodesPage(r *request) (view, error) {
 		return view{}, err
 	}
 	data := nodesData{
-		State:       newFilterSelect(r, "State", "state", "all", "silent", shaky, "well", "stopped", "revoked"),
-		Certificate: newFilterSelect(r, "Certificate ends within", "cert", "any time", "7 days"),
+		State:       r.newFilterSelect("State", "state", "all", "silent", shaky, "well", "stopped", "revoked"),
+		Certificate: r.newFilterSelect("Certificate ends within", "cert", "any time", "7 days"),
 		Window:      picture.Last(r.Board.Now, time.Hour),
 	}
 	data.groupByLocation(r.Board.Nodes)
 	listed := filterRows(r.Board.Nodes, func(n *overview.Node) bool { return data.matchesFilter(n) && q.matchesAny(n.Name, n.Health.Place) })
 	isUnfiltered := data.State.selectsAll() && q.text == "" // a folded row links to a filtered list
-	data.Rows, data.Pager = paginateRows(r, buildNodeRows(listed, isUnfiltered))
+	data.Rows, data.Pager = r.paginateRows(buildNodeRows(listed, isUnfiltered))
 	return view{Template: "nodes", Nav: "nodes", Shape: fixedShape, Data: data}, nil
 }
 

@@ -45,7 +45,7 @@ func (d *Dashboard) showPriorityForm(r *request) (view, error) {
 		if problem == nil {
 			forecast, problem = d.Operator.PreviewPrioritize(r.Context(), r.User, job.Job.Request, priority)
 		}
-		data.Preview, err = toPreview(r, forecast, problem)
+		data.Preview, err = r.toPreview(forecast, problem)
 	}
 	return view{Template: "priority", Nav: "waiting", Data: data}, err
 }

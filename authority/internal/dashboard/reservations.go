@@ -42,7 +42,7 @@ func (d *Dashboard) showReservationsPage(r *request) (view, error) {
 	data.Week = min(max(data.Week, 0), lastWeek)
 	from := b.Now.UTC().Truncate(24 * time.Hour).Add(time.Duration(data.Week) * week)
 	data.Window = picture.Window{From: from, To: from.Add(week), Now: b.Now}
-	data.Rows, data.Pager = paginateRows(r, filterRows(b.Reservations, func(p reservation.Reservation) bool { return p.ExpiresAt.IsZero() || p.ExpiresAt.After(from) }))
+	data.Rows, data.Pager = r.paginateRows(filterRows(b.Reservations, func(p reservation.Reservation) bool { return p.ExpiresAt.IsZero() || p.ExpiresAt.After(from) }))
 	for _, p := range b.Reservations {
 		if p.Kind == reservation.Freeze && p.State == reservation.Active {
 			data.Freezes = append(data.Freezes, p)
@@ -166,7 +166,7 @@ func (d *Dashboard) showReleaseReservationForm(r *request) (view, error) {
 	data := liftData{Reservation: found}
 	forecast, err := d.Operator.PreviewReleaseReservation(r.Context(), r.User, data.ID)
 	forecast.Kept = nil // those of a freeze are incomplete, and no lease ends
-	data.Preview, err = toPreview(r, forecast, err)
+	data.Preview, err = r.toPreview(forecast, err)
 	return view{Template: "lift", Nav: "reservations", Data: data}, err
 }
 

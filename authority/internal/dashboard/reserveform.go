@@ -72,7 +72,7 @@ func (d *Dashboard) previewReservation(r *request, parse reservationParser) (*op
 	if err == nil {
 		forecast, err = d.forecastReservation(r, want)
 	}
-	return toPreview(r, forecast, err)
+	return r.toPreview(forecast, err)
 }
 
 func (d *Dashboard) forecastReservation(r *request, want operator.ReservationRequest) (operator.Preview, error) {

@@ -50,7 +50,7 @@ func (d *Dashboard) showScopesPage(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	return view{Template: "scopes", Nav: "scopes", Data: scopesData{Rows: found.Rows, Pager: newStorePager(r, found)}}, nil
+	return view{Template: "scopes", Nav: "scopes", Data: scopesData{Rows: found.Rows, Pager: r.newStorePager(found)}}, nil
 }
 
 // LeaseOfListed returns the lease of the only holder of a listed scope. It is nil if the Board, which may be

@@ -40,7 +40,7 @@ func (d *Dashboard) showSitesPage(r *request) (view, error) {
 		return view{}, err
 	}
 	data := &sitesData{Overview: all, Own: len(filterRows(all.Domains, func(d sites.Domain) bool { return d.Site == all.Site }))}
-	data.Rows, data.Pager = paginateRows(r, slices.SortedStableFunc(slices.Values(all.Domains), func(a, b sites.Domain) int {
+	data.Rows, data.Pager = r.paginateRows(slices.SortedStableFunc(slices.Values(all.Domains), func(a, b sites.Domain) int {
 		return cmp.Compare(domainSortRank(a), domainSortRank(b))
 	}))
 	v := view{Template: "sites", Nav: "sites", Shape: fmt.Sprint(len(all.Sites)), Data: data}
@@ -209,7 +209,7 @@ func (d *Dashboard) loadDomainWithPreview(r *request, preview domainPreview) (*d
 	}
 	found, err := preview(r, data)
 	found.Rejection = r.Hide(found.Rejection)
-	data.Preview, err = toPreview(r, found, err)
+	data.Preview, err = r.toPreview(found, err)
 	return data, err
 }
 

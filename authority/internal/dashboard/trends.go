@@ -67,7 +67,7 @@ func (r *request) readTrendQuery() operator.TrendQuery {
 }
 
 func newTrendPeriod(r *request, report trends.Report) trendPeriod {
-	choice := newFilterSelect(r, "Period", "period", trends.Day, trends.Week, trends.Month)
+	choice := r.newFilterSelect("Period", "period", trends.Day, trends.Week, trends.Month)
 	choice.Chosen = string(r.readPeriod())
 	return trendPeriod{Report: report, Choice: choice}
 }
@@ -291,7 +291,7 @@ func (d *Dashboard) showDeviceTrendsPage(r *request) (view, error) {
 	if r.wantsExport() {
 		return data.Period.toExportView(r, newDeviceTrendsExport(data)), nil
 	}
-	data.Rows, data.Pager = paginateRows(r, data.Rows)
+	data.Rows, data.Pager = r.paginateRows(data.Rows)
 	return view{Template: "device-trends", Nav: "devices", Data: data}, nil
 }
 

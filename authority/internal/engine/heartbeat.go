@@ -155,7 +155,7 @@ func (e *Engine) enqueueCommand(c *call) error {
 		c.queuedAt = e.opts.Clock.Boot()
 		e.storeHealth.BeginCommand(c.queuedAt)
 	}
-	return tryEnqueue(e, e.commands, c)
+	return e.tryEnqueue(e.commands, c)
 }
 
 // HandleDataLoss raises the generation, because the store lacks something that this replica has seen.

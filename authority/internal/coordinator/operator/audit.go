@@ -74,7 +74,7 @@ func (c *Coordinator) readAuditPage(ctx context.Context, q AuditQuery, f store.A
 	// The times are no part of the name: "2h ago" is another time for each page.
 	list := page.Named("audit", q.Scope, q.By, q.Actor, q.Actions, q.Node, q.Search, q.hasFilters())
 	r := q.Page.Within(defaultAudit, coordinator.MaxRows)
-	after, err := page.After[store.AuditKey](list, r.Token)
+	after, err := list.After[store.AuditKey](r.Token)
 	if err != nil {
 		return none, err
 	}
@@ -233,7 +233,7 @@ func (c *Coordinator) VerifyAudit(ctx context.Context, p access.Operator, head, 
 		return Verified{}, &input.Error{Field: "head", Value: input.Clip(head), Problem: "must read number:hash with 12 to 32 hexadecimal digits, as `audit verify` prints it"}
 	}
 	list := page.Named("audit-verify", head)
-	from, err := page.After[chain.Position](list, token)
+	from, err := list.After[chain.Position](token)
 	if err != nil {
 		return Verified{}, err
 	}

@@ -176,7 +176,7 @@ func (c *Coordinator) Blocked(ctx context.Context, p access.Operator, on string,
 		return none, err
 	}
 	rows, err := c.describeWithWaiters(ctx, records.Rows)
-	return page.Map(page.Of[Closure]{Rows: rows, Next: records.Next, Total: records.Total}, ViewOf(p).redactClosure), err
+	return page.Of[Closure]{Rows: rows, Next: records.Next, Total: records.Total}.Map(ViewOf(p).redactClosure), err
 }
 
 // listClosed reads the idle scopes first, so that it misses none that is closed between the two reads.

@@ -71,7 +71,7 @@ func (c *Coordinator) ListNodeDevices(ctx context.Context, node string, tenants 
 	}
 	q.Page = q.Page.Within(maxNodeDevices, maxNodeDevices)
 	found, err := c.listDevices(ctx, nodeAsReader(node, tenants), q, mayAcquire)
-	return page.Map(found, redactDeviceForNode), err
+	return found.Map(redactDeviceForNode), err
 }
 
 func redactDeviceForNode(d Device) Device {
@@ -115,7 +115,7 @@ func (c *Coordinator) listDevices(ctx context.Context, p access.Operator, q Devi
 		return none, fmt.Errorf("read the state of the devices: %w", err)
 	}
 	c.addResetsUnderLeases(ctx, set)
-	devices := page.Map(found, func(d *inventory.Device) Device { return c.describeDevice(ViewOf(p), d, set.Of(d.Scope)) })
+	devices := found.Map(func(d *inventory.Device) Device { return c.describeDevice(ViewOf(p), d, set.Of(d.Scope)) })
 	if err := c.addMissingPorts(ctx, devices.Rows); err != nil {
 		return none, fmt.Errorf("read the missing ports of the devices: %w", err)
 	}

@@ -53,11 +53,11 @@ func (c *Coordinator) Keys(ctx context.Context, p access.Operator, q KeyQuery) (
 	if err != nil {
 		return none, err
 	}
-	found, err := buildPage(ctx, pg, rows, f.Cursor, func(ctx context.Context, most int) (int, error) {
+	found, err := pg.buildPage(ctx, rows, f.Cursor, func(ctx context.Context, most int) (int, error) {
 		f.MaxCount = most
 		return c.cfg.Store.CountKeys(ctx, f)
 	})
-	return page.Map(found, current), err
+	return found.Map(current), err
 }
 
 // listOpenKeys pages the records in progress, or the unknown ones. Only the sessions of their owners

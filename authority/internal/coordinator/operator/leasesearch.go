@@ -32,7 +32,7 @@ func (c *Coordinator) readLeasePage(ctx context.Context, q LeaseQuery, f store.L
 		next := pg.list.Token(bookmark{After: store.Cursor{ID: found.stoppedAt}})
 		return page.Of[lease.Lease]{Rows: found.rows, Next: next, Total: len(found.rows), IsPartial: true}, nil
 	}
-	return buildPage(ctx, pg, found.rows, f.Cursor, func(ctx context.Context, most int) (int, error) {
+	return pg.buildPage(ctx, found.rows, f.Cursor, func(ctx context.Context, most int) (int, error) {
 		f.MaxCount = most
 		return c.cfg.Store.CountLeases(ctx, f)
 	})

@@ -134,7 +134,7 @@ func (c *Coordinator) Leases(ctx context.Context, p access.Operator, q LeaseQuer
 		return none, err
 	}
 	facts, view := c.core.Facts(c.cfg.Engine.StoreNow()), ViewOf(p)
-	return page.Map(found, func(l lease.Lease) LeaseRow {
+	return found.Map(func(l lease.Lease) LeaseRow {
 		row := LeaseRow{Lease: view.Lease(l)}
 		if l.State != lease.Ended {
 			of := facts.Summarize(l, sessions[l.Session])
@@ -297,11 +297,11 @@ func (c *Coordinator) Waiters(ctx context.Context, p access.Operator, q WaiterQu
 	if err != nil {
 		return none, err
 	}
-	found, err := buildPage(ctx, pg, rows, f.Cursor, func(ctx context.Context, _ int) (int, error) { return c.cfg.Store.CountWaiters(ctx, f) })
+	found, err := pg.buildPage(ctx, rows, f.Cursor, func(ctx context.Context, _ int) (int, error) { return c.cfg.Store.CountWaiters(ctx, f) })
 	if err != nil {
 		return none, err
 	}
-	waiters := page.Map(found, ViewOf(p).QueuedRequest)
+	waiters := found.Map(ViewOf(p).QueuedRequest)
 	return waiters, c.addPositions(ctx, waiters.Rows, f.Scope)
 }
 

@@ -66,7 +66,7 @@ func (c *Coordinator) FleetPage(ctx context.Context, p access.Operator, q NodeQu
 	}
 	keys, err := page.Slice(page.Named("nodes", q.Search), q.Page.Within(0, coordinator.MaxRows), slices.Collect(maps.Keys(byKey)),
 		func(k nodeKey) nodeKey { return k }, nodeKey.compare)
-	return page.Map(keys, func(k nodeKey) NodeRow { return byKey[k] }), err
+	return keys.Map(func(k nodeKey) NodeRow { return byKey[k] }), err
 }
 
 // addLeaseEnds sets LeasesEndAt. It reads only the leases of devices, whose reset waits for longer. For all others

@@ -28,7 +28,7 @@ type paging struct {
 
 func (c *Coordinator) parsePageRequest(list page.List, r page.Request) (paging, error) {
 	pg := paging{list: list, request: r.Within(defaultPageSize, coordinator.MaxRows), asOf: c.cfg.Engine.StoreNow()}
-	mark, err := page.After[bookmark](list, r.Token)
+	mark, err := list.After[bookmark](r.Token)
 	if mark != nil {
 		pg.asOf, pg.after = mark.AsOf, &mark.After
 	}
@@ -39,7 +39,7 @@ func (c *Coordinator) parsePageRequest(list page.List, r page.Request) (paging, 
 func (pg paging) storeLimit() int { return pg.request.Limit + 1 }
 
 // buildPage makes the page from the rows that the store returned.
-func buildPage[T any](ctx context.Context, pg paging, rows []T, cursor func(T) store.Cursor, count page.CountFunc) (page.Of[T], error) {
+func (pg paging) buildPage[T any](ctx context.Context, rows []T, cursor func(T) store.Cursor, count page.CountFunc) (page.Of[T], error) {
 	found := page.FromRows(pg.list, rows, pg.request.Limit, 0, func(row T) bookmark { return bookmark{pg.asOf, cursor(row)} })
 	return page.WithTotal(ctx, found, pg.request, count)
 }

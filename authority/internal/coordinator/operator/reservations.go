@@ -425,8 +425,8 @@ func (c *Coordinator) Reservations(ctx context.Context, p access.Operator, q Res
 	if err != nil {
 		return none, err
 	}
-	found, err := buildPage(ctx, pg, rows, f.Cursor, func(ctx context.Context, _ int) (int, error) { return c.cfg.Store.CountReservations(ctx, f) })
-	return page.Map(found, func(r reservation.Reservation) reservation.Reservation { return view.Reservation(facts.InEffect(r)) }), err
+	found, err := pg.buildPage(ctx, rows, f.Cursor, func(ctx context.Context, _ int) (int, error) { return c.cfg.Store.CountReservations(ctx, f) })
+	return found.Map(func(r reservation.Reservation) reservation.Reservation { return view.Reservation(facts.InEffect(r)) }), err
 }
 
 // adviseReservations names the reservations, freezes and drains of the scope, with the commands

@@ -91,7 +91,7 @@ func selectReadableScopes(p access.Operator, pattern string) (store.Selection, e
 
 // readScopePage returns a page of names. It scans the table once, and once more for an exact total.
 func (c *Coordinator) readScopePage(ctx context.Context, of store.Selection, list page.List, r page.Request) (none page.Of[string], _ error) {
-	after, err := page.After[string](list, r.Token)
+	after, err := list.After[string](r.Token)
 	if err != nil {
 		return none, err
 	}

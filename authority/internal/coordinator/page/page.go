@@ -31,7 +31,7 @@ type Of[T any] struct {
 }
 
 // Map returns the same page with each row converted by f.
-func Map[T, U any](p Of[T], f func(T) U) Of[U] {
+func (p Of[T]) Map[U any](f func(T) U) Of[U] {
 	out := Of[U]{Rows: make([]U, len(p.Rows)), Next: p.Next, Total: p.Total, MoreThanTotal: p.MoreThanTotal, IsPartial: p.IsPartial}
 	for i, row := range p.Rows {
 		out.Rows[i] = f(row)
@@ -51,7 +51,7 @@ func FromRows[T, K any](l List, rows []T, limit, total int, key func(T) K) Of[T]
 // Slice makes a page from all rows of a list, which it sorts in place by their keys. No two rows
 // may have equal keys. A limit of 0 or less returns all rows after the token.
 func Slice[T, K any](l List, r Request, rows []T, key func(T) K, compare func(a, b K) int) (Of[T], error) {
-	after, err := After[K](l, r.Token)
+	after, err := l.After[K](r.Token)
 	if err != nil {
 		return Of[T]{}, err
 	}

@@ -55,16 +55,16 @@ func TestATokenIsBoundToItsListAndFilters(t *testing.T) {
 	t.Parallel()
 	list := page.Named("leases", "acme/*", true)
 	token := list.Token("last")
-	key, err := page.After[string](list, token)
+	key, err := list.After[string](token)
 	require.NoError(t, err)
 	require.Equal(t, "last", *key)
 
 	for _, other := range []page.List{page.Named("waiters", "acme/*", true), page.Named("leases", "acme/*", false)} {
-		_, err = page.After[string](other, token)
+		_, err = other.After[string](token)
 		require.ErrorContains(t, err, "belongs to another list or to other filters")
 	}
 	for _, damaged := range []string{"2", "not a token", token[:len(token)-2], token + "AA", list.Token(7), list.Token("a\x00b")} {
-		_, err = page.After[string](list, damaged)
+		_, err = list.After[string](damaged)
 		require.True(t, input.IsError(err), "%q", damaged)
 		require.ErrorContains(t, err, "must be the next_page_token of the page before")
 	}
@@ -74,7 +74,7 @@ func FuzzToken(f *testing.F) {
 	list := page.Named("leases")
 	f.Add(list.Token("last"))
 	f.Fuzz(func(t *testing.T, token string) {
-		key, err := page.After[string](list, token)
+		key, err := list.After[string](token)
 		if err != nil {
 			require.True(t, input.IsError(err))
 			return

@@ -33,7 +33,7 @@ func (l List) Token(key any) string {
 
 // After returns the key in a token, or nil for the empty token of the first page. It fails with
 // an *input.Error.
-func After[K any](l List, token string) (*K, error) {
+func (l List) After[K any](token string) (*K, error) {
 	if token == "" {
 		return nil, nil
 	}
