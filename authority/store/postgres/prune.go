@@ -75,7 +75,7 @@ func (r pruneRule) listArguments(now time.Time, limit int) []any {
 	return append([]any{limit, latest, r.keep}, r.moreArgs...)
 }
 
-// PruneSteps implements store.StepPruner. Each step is one statement, so a paused replica holds no lock.
+// PruneSteps implements store.Store. Each step is one statement, so a paused replica holds no lock.
 func (s *Store) PruneSteps(keep store.Retention) (steps []store.PruneStep) {
 	for _, rule := range listPruneRules(keep) {
 		deleteRows := func(ctx context.Context, limit int) (int, error) {
@@ -85,16 +85,4 @@ func (s *Store) PruneSteps(keep store.Retention) (steps []store.PruneStep) {
 		steps = append(steps, store.PruneStep{Table: rule.table, Delete: deleteRows})
 	}
 	return steps
-}
-
-// Prune implements store.Store. It keeps a session while a waiter or a lease that has not ended
-// refers to it.
-func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) error {
-	for _, step := range s.PruneSteps(keep) {
-		_, err := step.Delete(ctx, limit)
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -66,7 +66,7 @@ func (r pruneRule) buildDelete() string {
 		WHERE r.` + r.column + ` < ?2 AND ` + r.condition + ` ORDER BY r.` + r.column + ` LIMIT ?1)`
 }
 
-// PruneSteps implements store.StepPruner. Grants and heartbeats get the one writer between two steps.
+// PruneSteps implements store.Store. Grants and heartbeats get the one writer between two steps.
 func (s *Store) PruneSteps(keep store.Retention) (steps []store.PruneStep) {
 	now := s.now()
 	if !keep.Now.IsZero() && keep.Now.Before(now) {
@@ -80,15 +80,4 @@ func (s *Store) PruneSteps(keep store.Retention) (steps []store.PruneStep) {
 		steps = append(steps, store.PruneStep{Table: rule.table, Delete: deleteRows})
 	}
 	return steps
-}
-
-// Prune implements store.Store. It keeps a session while a waiter or a lease that has not ended refers to it.
-func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) error {
-	for _, step := range s.PruneSteps(keep) {
-		_, err := step.Delete(ctx, limit)
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
