@@ -33,11 +33,6 @@ func runProcess(args []string) (code int, err error) {
 			return 1, err
 		}
 		return 0, nil
-	case len(args) == 1 && args[0] == runsupervisor.CheckCommand:
-		if err := runsupervisor.EnableLoopback(); err != nil {
-			return 1, err
-		}
-		return 0, nil
 	}
 	return 2, fmt.Errorf("forgeyard-supervisor %w", runsupervisor.ErrUsage)
 }

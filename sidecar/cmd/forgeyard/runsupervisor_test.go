@@ -11,7 +11,6 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/internal/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/seccomptest"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
@@ -130,14 +129,4 @@ func TestConfineRefusesAlikeWithEitherSupervisor(t *testing.T) {
 	}
 	require.Contains(t, complaints[0], "no network namespace (enable loopback: operation not permitted)")
 	require.Equal(t, complaints[0], complaints[1])
-}
-
-func TestQuickCheck_PassesWithTheSmallSupervisor(t *testing.T) {
-	t.Parallel()
-	exectest.NeedNamespaces(t)
-	label, _ := os.ReadFile("/proc/self/attr/current") // it fails without a security module
-	if len(label) > 0 && string(label) != "unconfined\n" {
-		t.Skipf("the label %q rules out the quick check", label)
-	}
-	require.True(t, confine.PassesQuickCheck(install(t).dir+"/forgeyard-supervisor"))
 }

@@ -84,8 +84,7 @@
 //   - The command does not start if a socket of a provider or the port of another device stays uncovered. Nor does it
 //     without the gateway, if it may use a connect:// provider (e2e/suites/confine: TestSetUp_AJobIsFencedOrDoesNotStart).
 //   - Check names why a machine allows no namespace, and what to do
-//     (TestEachRefusalNamesItsCause, TestConfineRefusesBeforeItWaits). The quick check changes no verdict
-//     (TestQuickCheck_LeavesTheVerdictToCheckUnderASecurityPolicy, TestConfineRefusesAlikeWithEitherSupervisor).
+//     (TestEachRefusalNamesItsCause, TestConfineRefusesBeforeItWaits, TestConfineRefusesAlikeWithEitherSupervisor).
 //
 // # Not guaranteed
 //

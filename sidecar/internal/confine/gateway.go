@@ -177,7 +177,7 @@ func (g *gateway) enterAndConfigure(run runConn, job int, p plan) (err error) {
 	if err := attachFilter(pair.Index, append(ifFenced(p.Mode, dropDatagrams()), gatewayFilter()...)); err != nil {
 		return err
 	}
-	if err := errors.Join(runsupervisor.EnableLoopback(), enableWithoutARP(pair), addGatewayRoutes(pair.Index, machine)); err != nil {
+	if err := errors.Join(enableLoopback(), enableWithoutARP(pair), addGatewayRoutes(pair.Index, machine)); err != nil {
 		return fmt.Errorf("configure the gateway: %w", err)
 	}
 	_ = offerNameServer(run, netip.IPv6Unspecified()) // IPv6 may be disabled

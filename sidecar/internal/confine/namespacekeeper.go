@@ -44,15 +44,37 @@ type offer struct {
 	file    *os.File
 }
 
-// StartKeeper takes the place of Check, and returns when the network stands. The program at path must call Enter with
-// the argument that is added to args. Call it before the sidecar learns of the command, or the release waits for the
-// keeper.
+// Check starts a keeper, and stops it after its first step. The error says why this machine allows no namespace.
+func Check(path string, args, env []string) error {
+	k, err := launchKeeper(path, args, env)
+	if err != nil {
+		return err
+	}
+	defer k.Close()
+	return k.awaitStep()
+}
+
+// StartKeeper returns when the network stands. Call it before the sidecar learns of the command, or the release waits
+// for the keeper.
 func StartKeeper(mode control.Mode, path string, args, env []string) (*Keeper, error) {
+	k, err := launchKeeper(path, args, env)
+	if err != nil {
+		return nil, err
+	}
+	if err := k.buildNetwork(mode); err != nil {
+		k.Close()
+		return nil, err
+	}
+	return k, nil
+}
+
+// launchKeeper does not wait. The program at path must call Enter with the argument that is added to args.
+func launchKeeper(path string, args, env []string) (*Keeper, error) {
 	setup, fd, err := newSetupConn()
 	if err != nil {
 		return nil, err
 	}
-	k := &Keeper{setup: setup, plan: plan{FD: fd, HasKeeper: true, Mode: mode}}
+	k := &Keeper{setup: setup, plan: plan{FD: fd, HasKeeper: true}}
 	pid, err := forkKeeper(path, append(slices.Clip(args), k.plan.formatArgument()), env)
 	unix.Close(fd)
 	if err != nil {
@@ -60,18 +82,24 @@ func StartKeeper(mode control.Mode, path string, args, env []string) (*Keeper, e
 		return nil, err
 	}
 	k.process, _ = os.FindProcess(pid) // it cannot fail on Linux
-	// The run reads the machine's network while the keeper starts.
-	k.plan.describeNetwork(parseResolverConfig(readSetting("/etc/resolv.conf")).servers)
-	err = sendPlan(setup, k.plan)
-	if err == nil {
-		err = serveSetup(setup, k.addOffer)
-	}
-	if err != nil {
-		k.Close()
-		return nil, err
-	}
 	return k, nil
 }
+
+func (k *Keeper) buildNetwork(mode control.Mode) error {
+	k.plan.Mode = mode
+	// The run reads the machine's network while the keeper starts.
+	k.plan.describeNetwork(parseResolverConfig(readSetting("/etc/resolv.conf")).servers)
+	if err := k.awaitStep(); err != nil {
+		return err
+	}
+	if err := sendPlan(k.setup, k.plan); err != nil {
+		return err
+	}
+	return k.awaitStep()
+}
+
+// awaitStep blocks until the keeper needs its next plan.
+func (k *Keeper) awaitStep() error { return serveSetup(k.setup, k.addOffer) }
 
 // forkKeeper does without os.StartProcess, which first starts another process to test the kernel.
 func forkKeeper(path string, args, env []string) (pid int, _ error) {
@@ -160,7 +188,7 @@ func (n *Network) completeKeeper() error {
 
 // runKeeper is Enter for a keeper. It returns nil when the run has ended.
 func runKeeper(ctx context.Context, run runConn) error {
-	first, err := receivePlan(run)
+	first, err := askForPlan(run)
 	if err != nil {
 		return err
 	}
@@ -168,7 +196,7 @@ func runKeeper(ctx context.Context, run runConn) error {
 	if err != nil {
 		return err
 	}
-	second, err := awaitLeases(run)
+	second, err := askForPlan(run)
 	if err != nil {
 		return err
 	}
@@ -193,15 +221,12 @@ func runKeeper(ctx context.Context, run runConn) error {
 	return runsupervisor.ServeSockets(g.forJob, g.forGateway, g.namespace)
 }
 
-// awaitLeases reports that the network stands. The response is the plan for the leases of the job.
-func awaitLeases(run runConn) (plan, error) {
+// askForPlan reports that a step has succeeded. The first response is the plan for the network, and the second one that
+// for the leases of the job.
+func askForPlan(run runConn) (p plan, _ error) {
 	if err := run.Send(string(readyRequest)+" ", nil); err != nil {
-		return plan{}, err
+		return p, err
 	}
-	return receivePlan(run)
-}
-
-func receivePlan(run runConn) (p plan, _ error) {
 	text := make([]byte, maxPlanBytes)
 	size, err := run.Read(text)
 	if err != nil {

@@ -112,12 +112,6 @@ func (m machine) readLabel() string {
 // hasEnforcedProfile is false for our own profile of AppArmor, whose mode is unconfined.
 func (m machine) hasEnforcedProfile() bool { return strings.HasSuffix(m.readLabel(), " (enforce)") }
 
-// hasRestrictiveLabel is true for every label but those with which AppArmor restricts nothing.
-func (m machine) hasRestrictiveLabel() bool {
-	label := m.readLabel()
-	return label != "" && label != "unconfined" && !strings.HasSuffix(label, " (unconfined)")
-}
-
 func isDenial(err error) bool {
 	return errors.Is(err, unix.EPERM) || errors.Is(err, unix.EACCES) || errors.Is(err, unix.ENOSYS)
 }

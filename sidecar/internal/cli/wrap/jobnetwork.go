@@ -91,9 +91,6 @@ func listEnterArguments() []string {
 
 // CheckNamespace says why this machine allows no network namespace.
 func CheckNamespace(env []string) error {
-	if s := FindSupervisor(); s != SelfExe && confine.PassesQuickCheck(string(s)) {
-		return nil
-	}
 	return confine.Check(SelfExe, listEnterArguments(), env)
 }
 
@@ -162,7 +159,7 @@ func (p *PreparedNetwork) startInKeeper(n *confine.Network, spec supervise.Spec)
 // ExitIfNetworkBuilder does not return if a run has started this process to set up a namespace. Call it before the
 // commands are built, because each fenced run waits for it.
 func ExitIfNetworkBuilder(args []string) {
-	const planAt = 2 // then follow the supervisor and its arguments, unless this is a keeper or a check
+	const planAt = 2 // then follow the supervisor and its arguments, unless this is a keeper
 	if len(args) <= planAt || args[1] != runsupervisor.InnerCommand || !confine.IsArgument(args[planAt]) {
 		return
 	}

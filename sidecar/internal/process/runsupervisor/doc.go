@@ -8,9 +8,6 @@
 //
 // Just before it starts the command, an inner supervisor reports the rights of the job (package rights).
 //
-// Before a confined run without a keeper waits for its scope, it starts forgeyard-supervisor with CheckCommand,
-// to see whether the machine allows a namespace.
-//
 // Keep its imports few: each run pays at least twice for their initialisation
 // (TestTheSupervisorStaysSmall of the command forgeyard-supervisor).
 //

@@ -17,8 +17,6 @@ const (
 	ConfinedCommand = "supervise-for-confined-run"
 	JoinedCommand   = "supervise-for-joined-run"
 	WatchCommand    = "watch-for-run"
-	// CheckCommand calls EnableLoopback, and exits with 0 if that has succeeded. Only forgeyard-supervisor has it.
-	CheckCommand = "check-for-confined-run"
 )
 
 // ProcessName is what lists of processes show for the inner supervisor.
