@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -10,6 +11,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 )
+
+// asProgram makes the test binary act as the program.
+const asProgram = "FORGEYARD_TEST_PROGRAM"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asProgram) != "" {
+		main()
+	}
+	os.Exit(m.Run())
+}
 
 func TestTheSupervisorStaysSmall(t *testing.T) {
 	exectest.SkipIfShort(t)
@@ -24,8 +35,10 @@ func TestTheSupervisorStaysSmall(t *testing.T) {
 
 func TestArgumentsOfNoRunAreRefused(t *testing.T) {
 	for _, args := range [][]string{nil, {"--help"}, {runsupervisor.WatchCommand}, {runsupervisor.InnerCommand}, {runsupervisor.InnerCommand, "x", "0", "true"}} {
-		code, err := runProcess(args)
-		require.ErrorIs(t, err, runsupervisor.ErrUsage, args)
-		require.NotZero(t, code, args)
+		cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
+		cmd.Env = append(os.Environ(), asProgram+"=1")
+		out, err := cmd.CombinedOutput()
+		require.Error(t, err, args)
+		require.Contains(t, string(out), runsupervisor.ErrUsage.Error(), args)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/run"
 )
 
-// execIfWrapper does nothing, because only Linux has confined jobs.
-func execIfWrapper([]string) {}
+// execIfHelper does nothing, because only Linux has confined jobs.
+func execIfHelper([]string) {}
 
 // localCommands stand for those that need a sidecar on the same machine. Sidecars
 // run on Linux only.

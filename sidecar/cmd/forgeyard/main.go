@@ -12,7 +12,7 @@ import (
 )
 
 func main() {
-	execIfWrapper(os.Args)
+	execIfHelper(os.Args)
 	via.ExecIfHelper(os.Args)
 	err := runCLI(context.Background(), os.Args[1:], cli.Process{Environ: os.Environ(), In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
 	if err == nil {

@@ -4,7 +4,6 @@ package wrap
 
 import (
 	gobuildinfo "debug/buildinfo"
-	"errors"
 	"io/fs"
 	"os"
 	"path"
@@ -14,11 +13,9 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/host/buildinfo"
-	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/shell"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
@@ -135,62 +132,4 @@ func (s Supervisor) buildSpec(args, env []string, keep uintptr, options []func(*
 		apply(&spec)
 	}
 	return spec, nil
-}
-
-// NewSuperviseCommand is the parent of the command. Only a run starts it, hence it is hidden.
-func NewSuperviseCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:                runsupervisor.InnerCommand + " PID DESCRIPTOR COMMAND [ARG ...]",
-		Hidden:             true,
-		DisableFlagParsing: true,
-		RunE: func(_ *cobra.Command, args []string) error {
-			return toExitError(runsupervisor.RunInner(args, a.Environ))
-		},
-	}
-}
-
-// NewSuperviseConfinedCommand is NewSuperviseCommand for a confined command.
-func NewSuperviseConfinedCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:                runsupervisor.ConfinedCommand + " DESCRIPTOR DESCRIPTOR DESCRIPTOR PID DESCRIPTOR COMMAND [ARG ...]",
-		Hidden:             true,
-		DisableFlagParsing: true,
-		RunE: func(_ *cobra.Command, args []string) error {
-			return toExitError(runsupervisor.RunConfined(args, a.Environ))
-		},
-	}
-}
-
-// NewSuperviseJoinedCommand is NewSuperviseCommand for a command that joins the network of a keeper.
-func NewSuperviseJoinedCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:                runsupervisor.JoinedCommand + " DESCRIPTORS PID DESCRIPTOR COMMAND [ARG ...]",
-		Hidden:             true,
-		DisableFlagParsing: true,
-		RunE: func(_ *cobra.Command, args []string) error {
-			return toExitError(runsupervisor.RunJoined(args, a.Environ))
-		},
-	}
-}
-
-func toExitError(code int, err error) error {
-	switch {
-	case errors.Is(err, runsupervisor.ErrUsage):
-		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
-	case err != nil:
-		return &cli.ExitError{Code: code, Text: err.Error()}
-	case code != 0:
-		return &cli.ExitError{Code: code}
-	}
-	return nil
-}
-
-// NewWatchCommand ends what is left in a cgroup after the death of its run.
-func NewWatchCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:    runsupervisor.WatchCommand + " DIRECTORY",
-		Hidden: true,
-		Args:   cobra.ExactArgs(1),
-		RunE:   func(_ *cobra.Command, args []string) error { return runsupervisor.RunWatcher(args[0]) },
-	}
 }

@@ -1,6 +1,6 @@
 // Package runsupervisor has the main functions of the two processes that `forgeyard run` starts
 // beside its command: the inner supervisor and the watcher of package supervise. The programs
-// forgeyard and forgeyard-supervisor both call them, and so behave alike
+// forgeyard and forgeyard-supervisor both call ExitIfStartedByRun, and so behave alike
 // (TestARunBehavesAlikeWithEitherSupervisor of the command forgeyard).
 //
 // The inner supervisor of a fenced or confined job has two further forms. With JoinedCommand, that of root joins

@@ -31,14 +31,14 @@ type Joining struct {
 
 const joiningFormat = "%d,%d,%d,%d,%t"
 
-// Arguments turns the command line of InnerArguments into one for RunJoined.
+// Arguments turns the command line of InnerArguments into one for runJoined.
 func (j Joining) Arguments(inner []string) []string {
 	joining := fmt.Sprintf(joiningFormat, j.Network, j.Mounts, j.Root, j.Folder, j.KeepsNetworkAdmin)
 	return slices.Concat([]string{ProcessName, JoinedCommand, joining}, inner[2:])
 }
 
-// RunJoined is RunInner for the arguments after JoinedCommand.
-func RunJoined(args, env []string) (code int, err error) {
+// runJoined is runPlain for the arguments after JoinedCommand.
+func runJoined(args, env []string) (code int, err error) {
 	if len(args) == 0 {
 		return ExitNotStarted, ErrUsage
 	}

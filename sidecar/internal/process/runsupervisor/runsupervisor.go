@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 
+	"github.com/forgeyard/concurrency/shared/text/safetext"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/rights"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
@@ -39,9 +40,30 @@ func InnerArguments(keep uintptr, command []string) []string {
 // StandardFiles are those that a command inherits.
 func StandardFiles() []*os.File { return []*os.File{os.Stdin, os.Stdout, os.Stderr} }
 
-// RunInner takes the arguments after InnerCommand, and blocks until the command has ended. It
-// returns the exit code for this process, also with an error.
-func RunInner(args, env []string) (code int, err error) {
+// mainFunc takes the arguments after the first, and blocks until the work of its process has ended. It returns the exit
+// code, also with an error.
+type mainFunc func(args, env []string) (code int, err error)
+
+// ExitIfStartedByRun does not return if the first argument selects one of the processes of this package.
+func ExitIfStartedByRun(args []string) {
+	mains := map[string]mainFunc{
+		InnerCommand:    runPlain,
+		ConfinedCommand: runConfined,
+		JoinedCommand:   runJoined,
+		WatchCommand:    runWatcher,
+	}
+	if len(args) < 2 || mains[args[1]] == nil {
+		return
+	}
+	code, err := mains[args[1]](args[2:], os.Environ())
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "forgeyard:", safetext.Visible(err.Error()))
+	}
+	os.Exit(code)
+}
+
+// runPlain is the inner supervisor of a command that keeps the namespaces of this process.
+func runPlain(args, env []string) (code int, err error) {
 	return runInner(args, supervise.Spec{Env: env})
 }
 
@@ -69,10 +91,16 @@ func runInner(args []string, spec supervise.Spec) (code int, err error) {
 	return code, nil
 }
 
-// RunWatcher ends what is left in a cgroup after the death of its run.
-func RunWatcher(dir string) error {
+// runWatcher ends what is left in a cgroup after the death of its run.
+func runWatcher(args, _ []string) (code int, err error) {
+	if len(args) != 1 {
+		return ExitNotStarted, ErrUsage
+	}
 	setProcessName(WatchCommand) // `killall forgeyard` spares it
-	return supervise.Watch(dir)
+	if err := supervise.Watch(args[0]); err != nil {
+		return 1, err
+	}
+	return 0, nil
 }
 
 // setProcessName replaces the name that this process has from the path of its program.
