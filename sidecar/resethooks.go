@@ -53,7 +53,7 @@ func (s *Sidecar) newResetHookRunner() (*resethook.Runner, error) {
 	return resethook.New(required.Fields(resethook.Config{
 		Node:           s.cfg.Node,
 		Hooks:          hooks,
-		Self:           node.Binding{PID: self.PID, StartTime: self.StartTime},
+		Self:           node.Binding{Process: node.Process(self)},
 		Clock:          s.clock,
 		Log:            s.log,
 		Registerer:     s.reg,

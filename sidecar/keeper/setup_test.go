@@ -108,7 +108,7 @@ func (b *bench) start() {
 		Log:           log,
 		Registerer:    prometheus.NewRegistry(),
 		Alive:         func(int, uint64) bool { return b.alive.Load() },
-		Children:      func(int) []node.Binding { return []node.Binding{{PID: 4712, StartTime: 100}} },
+		Children:      func(int) []node.Process { return []node.Process{{PID: 4712, StartTime: 100}} },
 		Cleaner:       b.cleaner,
 	}, "nonce-"+b.clock.Now().String())
 	require.NoError(t, err)

@@ -19,7 +19,7 @@ func TestFC33_AnOperationSharesWhatItHolds(t *testing.T) {
 	t.Parallel()
 	for name, child := range map[string]func(node.Request, ownership.Key) node.Request{
 		"by its process": func(r node.Request, _ ownership.Key) node.Request {
-			r.Callers = append([]node.Binding{{PID: 8, StartTime: 2}}, r.Callers...)
+			r.Callers = append([]node.Process{{PID: 8, StartTime: 2}}, r.Callers...)
 			return r
 		},
 		"by the hold key": func(r node.Request, parent ownership.Key) node.Request {
@@ -31,7 +31,7 @@ func TestFC33_AnOperationSharesWhatItHolds(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			r := b.request()
-			r.Lineage, r.Callers = "flow-7", []node.Binding{{PID: 7, StartTime: 1}}
+			r.Lineage, r.Callers = "flow-7", []node.Process{{PID: 7, StartTime: 1}}
 			parent, l := b.own(r)
 			called := child(r, parent)
 			called.Holder.ID = "called"
@@ -130,7 +130,7 @@ func TestFC33_PartsOfAnOperationExcludeEachOther(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			r := b.request()
-			r.Lineage, r.Callers = "flow-7", []node.Binding{{PID: 7, StartTime: 1}}
+			r.Lineage, r.Callers = "flow-7", []node.Process{{PID: 7, StartTime: 1}}
 			whole, l := b.own(r)
 			r.Scope = database(t)
 			part(&r, whole, "lint")

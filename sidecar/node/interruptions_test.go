@@ -235,7 +235,7 @@ func TestWork_CountsAsKilledOnlyIfItsEndWasSeen(t *testing.T) {
 	t.Parallel()
 	restartBesideCaller := func(b *testBed) {
 		for _, record := range b.records {
-			b.stored.Running = map[node.Binding][]node.Binding{record.Binding: nil}
+			b.stored.Running = map[node.Binding][]node.Process{record.Binding: nil}
 		}
 		b.restartNode()
 	}

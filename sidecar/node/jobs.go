@@ -45,7 +45,7 @@ type LostLease struct {
 type jobs struct {
 	*Node
 	// These have first holds.
-	runs     map[Binding]holdSet // of supervised commands, by the process that supervises
+	runs     map[Process]holdSet // of supervised commands, by the process that supervises
 	all      map[jobKey]holdSet
 	detached map[jobKey]holdSet
 }
@@ -61,7 +61,7 @@ type jobState struct {
 	members     holdSet     // the first holds of the other requests
 	lostLeases  []LostLease // of itself and of those
 	jobLeases   *JobLeases  // as the gate has them; nil: it has only one
-	runsAs      Binding     // its key in jobs.runs
+	runsAs      Process     // its key in jobs.runs
 	wasRun      bool        // it has supervised a command
 	hasTimedOut bool        // its caller has not come back after a restart
 	hasLeftJob  bool        // its command has ended, and it stays held only for debugging

@@ -42,7 +42,7 @@ func calledBy(pids ...int) requestOption {
 	return func(r *node.Request) {
 		r.Callers = nil
 		for _, pid := range pids {
-			r.Callers = append(r.Callers, node.Binding{PID: pid, StartTime: 1})
+			r.Callers = append(r.Callers, node.Process{PID: pid, StartTime: 1})
 		}
 	}
 }

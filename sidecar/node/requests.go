@@ -28,7 +28,7 @@ type request struct {
 	// jobDevices has one hold for each device of its job that it wants. It is empty without ShareDevices.
 	jobDevices []*hold
 	// workers are the processes that the caller had started before a restart, until all of them have exited.
-	workers []Binding
+	workers []Process
 	// wasSent is true once an attempt has begun.
 	wasSent bool
 	// missedTurn is true if the caller has left a grant unclaimed (FC-15).

@@ -345,12 +345,12 @@ func (r *request) descendsFrom(o *request) bool {
 
 // process returns the process for which a request holds its scopes. It is zero if that is unknown, and
 // for a detached hold.
-func (r *request) process() Binding {
+func (r *request) process() Process {
 	switch {
 	case r.Binding.PID != 0:
-		return Binding{PID: r.Binding.PID, StartTime: r.Binding.StartTime}
+		return r.Binding.Process
 	case r.Binding.Detach > 0 || len(r.Callers) == 0:
-		return Binding{}
+		return Process{}
 	}
 	return r.Callers[0]
 }

@@ -131,13 +131,15 @@ func selectStepProcesses(all []Survivor) []Survivor {
 	return slices.DeleteFunc(slices.Clone(all), func(s Survivor) bool { return !isOfStep(s) })
 }
 
-func (s JobSteps) root() Binding { return Binding{PID: s.RootPID, StartTime: s.RootStart} }
+// Root returns the process below which the steps run, or zero.
+func (s JobSteps) Root() Process { return Process{PID: s.RootPID, StartTime: s.RootStart} }
 
 // IsStepsRootWatched reports whether a detached hold ends with the root of its steps.
 func (b Binding) IsStepsRootWatched() bool {
-	return b.Steps.RootPID != 0 && b.Steps.root() == b.watchedProcess()
+	return b.Steps.RootPID != 0 && b.Steps.Root() == b.WatchedProcess()
 }
 
-func (b Binding) watchedProcess() Binding {
-	return Binding{PID: b.WatchedPID, StartTime: b.WatchedStart}
+// WatchedProcess returns the process whose end also ends a detached hold, or zero.
+func (b Binding) WatchedProcess() Process {
+	return Process{PID: b.WatchedPID, StartTime: b.WatchedStart}
 }

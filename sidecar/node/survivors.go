@@ -31,9 +31,8 @@ func commandVariable(r *request) string {
 // Survivor is a process of an ended hold that is not known to be gone. The zero value stands for
 // processes that could not be listed.
 type Survivor struct {
-	PID       int    `json:"pid,omitempty"`
-	StartTime uint64 `json:"start_time,omitempty"`
-	Name      string `json:"name,omitempty"`
+	Process
+	Name string `json:"name,omitempty"`
 	// Port is set for a process that was found only because it has this port of the device open. It may
 	// belong to somebody else, so it is neither stored nor passed on as Known.
 	Port string `json:"-"`
@@ -185,12 +184,12 @@ func (n *survivors) trackCommand(h *hold) {
 	b := h.request.Binding
 	switch {
 	case b.Supervised && b.PID != 0:
-		supervisor := Binding{PID: b.PID, StartTime: b.StartTime, Supervised: true, Spared: b.Spared, Work: b.Work}
+		supervisor := Binding{Process: b.Process, Supervised: true, Spared: b.Spared, Work: b.Work}
 		n.addTree(h, ProcessTree{Supervisor: supervisor, Variable: commandVariable(h.request)})
 	case b.Supervised && b.Pausable && n.cfg.SearchesProcesses: // `forgeyard run`, which ends with its command
 		n.addTree(h, ProcessTree{Variable: commandVariable(h.request)})
 		n.byHold[h].isHidden = b.IsHiddenRun()
-	case b.Work == "" || n.isSupervisedBy(h, b):
+	case b.Work == "" || n.isSupervisedBy(h, b.Process):
 		n.removeTree(h, commandVariable(h.request))
 	}
 }
@@ -201,9 +200,9 @@ func (n *survivors) onConnectionClosed(h *hold) {
 	}
 }
 
-func (n *survivors) isSupervisedBy(h *hold, caller Binding) bool {
+func (n *survivors) isSupervisedBy(h *hold, caller Process) bool {
 	tree, ok := n.findTree(h, commandVariable(h.request))
-	return ok && tree.Supervisor.PID == caller.PID && tree.Supervisor.StartTime == caller.StartTime
+	return ok && tree.Supervisor.Process == caller
 }
 
 func (n *survivors) findTree(h *hold, variable string) (ProcessTree, bool) {

@@ -289,8 +289,8 @@ type tieState struct {
 	lacksGrace  bool     // one of these cannot be suspended
 }
 
-// ProcessID names the process of b as Spared and Ancestors do.
-func (b Binding) ProcessID() string { return fmt.Sprintf("%d@%d", b.PID, b.StartTime) }
+// ProcessID names p as the Spared and Ancestors of a Binding do.
+func (p Process) ProcessID() string { return fmt.Sprintf("%d@%d", p.PID, p.StartTime) }
 
 // Spares reports whether a child of the process of b is no part of its work. It takes a ProcessID.
 func (b Binding) Spares(child string) bool { return slices.Contains(strings.Fields(b.Spared), child) }

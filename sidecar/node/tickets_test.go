@@ -12,10 +12,10 @@ import (
 
 func TestTicket_KeepsAHoldOverRestarts(t *testing.T) {
 	t.Parallel()
-	caller := node.Binding{PID: 7, StartTime: 1}
+	caller := node.Process{PID: 7, StartTime: 1}
 	withTicket := func(r *node.Request) {
 		r.Ticket = "one"
-		r.Callers = []node.Binding{caller}
+		r.Callers = []node.Process{caller}
 	}
 	type step func(*testBed, ownership.Key)
 	returnAs := func(uid uint32) step {
@@ -38,7 +38,7 @@ func TestTicket_KeepsAHoldOverRestarts(t *testing.T) {
 		key, l := b.acquireWith(withTicket)
 		b.runConfirmed(5 * time.Second)
 		c.then(b, key)
-		b.stored.Running = map[node.Binding][]node.Binding{caller: nil}
+		b.stored.Running = map[node.Binding][]node.Process{{Process: caller}: nil}
 		b.restartWith(l)
 		b.runConfirmed(30 * time.Second)
 		require.Equal(t, c.isKept, b.notices[key].State == ownership.Owned, name)

@@ -126,7 +126,7 @@ const (
 // Probe asks whether any of these processes still runs.
 type Probe struct {
 	Hold      ownership.Key
-	Processes []Binding
+	Processes []Process
 }
 
 // Report is an event for the log and the metrics.

@@ -54,7 +54,7 @@ func (j *Job) startCommand(s *stream, under []ownership.Term, err error) {
 		j.command.under = append(j.command.under, j.host.judge.Grant(t.Lease, t.Epoch))
 		j.command.names = append(j.command.names, t.Lease)
 	}
-	isRunning := func() bool { return j.host.commandRuns(node.Binding{PID: -j.pid}) }
+	isRunning := func() bool { return j.host.commandRuns(node.Process{PID: -j.pid}) }
 	if j.plan.Via {
 		isRunning = j.startRemoteCommand(j.command.under)
 	}
@@ -150,14 +150,14 @@ func (j *Job) isCommandJudged() bool {
 }
 
 // listChildren lists the processes that a job has started. Its command has the negative of its pid.
-func (j *Job) listChildren() []node.Binding {
+func (j *Job) listChildren() []node.Process {
 	if j.command.under == nil || j.plan.Via {
 		return nil
 	}
-	return []node.Binding{{PID: -j.pid}}
+	return []node.Process{{PID: -j.pid}}
 }
 
-func (m *Machine) commandRuns(b node.Binding) bool {
+func (m *Machine) commandRuns(b node.Process) bool {
 	j := m.findJob(-b.PID)
 	return j != nil && j.command.under != nil
 }

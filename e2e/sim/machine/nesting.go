@@ -59,15 +59,15 @@ func (j *Job) sharedPID() int {
 }
 
 // listCallers returns the process of the job and its ancestors.
-func (j *Job) listCallers() []node.Binding {
-	callers := []node.Binding{{PID: j.pid}}
+func (j *Job) listCallers() []node.Process {
+	callers := []node.Process{{PID: j.pid}}
 	if shared := j.sharedPID(); shared != 0 && j.isAcquire() {
-		callers = append(callers, node.Binding{PID: shared})
+		callers = append(callers, node.Process{PID: shared})
 	} else if shared != 0 {
 		callers[0].PID = shared
 	}
 	for _, outer := range j.ancestors {
-		callers = append(callers, node.Binding{PID: outer.pid})
+		callers = append(callers, node.Process{PID: outer.pid})
 	}
 	return callers
 }

@@ -104,10 +104,10 @@ func (m *Machine) hasCover(lease string) bool {
 func (m *Machine) loadStoredState() node.Stored {
 	left := m.disk.cache.Clone().Stored
 	left.Releases = m.disk.storedReleases
-	left.Running = map[node.Binding][]node.Binding{}
+	left.Running = map[node.Binding][]node.Process{}
 	for _, h := range left.Holds {
 		if m.callerRuns(h.Caller) {
-			left.Running[h.Caller] = nil
+			left.Running[node.Binding{Process: h.Caller}] = nil
 		}
 		if j := m.findJob(h.Binding.PID); j != nil && j.State != Killed {
 			left.Running[h.Binding] = j.listChildren()

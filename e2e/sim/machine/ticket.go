@@ -26,9 +26,9 @@ func (p *process) returnTicket(j *Job) {
 	})
 }
 
-func (m *Machine) callerRuns(b node.Binding) bool {
+func (m *Machine) callerRuns(b node.Process) bool {
 	isAlive := func(j *Job) bool { return j.pid == b.PID && j.State != Killed }
 	return slices.ContainsFunc(m.jobs, isAlive) || slices.ContainsFunc(m.idleCallers, isAlive)
 }
 
-func (m *Machine) processRuns(b node.Binding) bool { return m.commandRuns(b) || m.callerRuns(b) }
+func (m *Machine) processRuns(b node.Process) bool { return m.commandRuns(b) || m.callerRuns(b) }

@@ -68,7 +68,7 @@ func findSender(socket jobnet.SocketOwner, controllers []process) sender {
 		if !controller.isAlive() {
 			continue
 		}
-		if p, found := findOldestHolder(socket, observe.ListDescendants(controller.pid, nil)); found {
+		if p, found := findOldestHolder(socket, observe.ListDescendants(controller.PID, nil)); found {
 			return sender{p, controller}
 		}
 	}
@@ -102,14 +102,14 @@ func findOldestHolder(socket jobnet.SocketOwner, pids []int) (_ process, found b
 	if len(holders) == 0 {
 		return process{}, false
 	}
-	return slices.MinFunc(holders, func(a, b process) int { return cmp.Compare(a.startTime, b.startTime) }), true
+	return slices.MinFunc(holders, func(a, b process) int { return cmp.Compare(a.StartTime, b.StartTime) }), true
 }
 
 // listHolders returns those of the processes that have the socket open.
 func listHolders(socket jobnet.SocketOwner, pids []int) (holders []process) {
 	for _, pid := range pids {
 		identified, err := observe.Identify(pid)
-		p := process{pid: pid, startTime: identified.StartTime, uid: socket.UID}
+		p := process{Process: identified, uid: socket.UID}
 		if err == nil && p.hasSocket(socket) {
 			holders = append(holders, p)
 		}
@@ -118,8 +118,5 @@ func listHolders(socket jobnet.SocketOwner, pids []int) (holders []process) {
 }
 
 func (p process) hasSocket(socket jobnet.SocketOwner) bool {
-	if !observe.HasSocket(p.pid, socket.Inode) {
-		return false
-	}
-	return observe.Process{PID: p.pid, StartTime: p.startTime}.State() == observe.Alive // else the pid may have been reused
+	return observe.HasSocket(p.PID, socket.Inode) && p.State() == observe.Alive // checked last, because the pid can be reused
 }

@@ -138,7 +138,7 @@ func (e *election) findOrReserve(p process, w leaseWrite) (*leadership, *gate.Re
 	case l != nil && l.process == p && l.identity == w.identity:
 		return l, nil
 	case l != nil:
-		return nil, e.newStandbyRefusal(fmt.Sprintf("%q in process %d holds %s", l.identity, l.process.pid, e.scope))
+		return nil, e.newStandbyRefusal(fmt.Sprintf("%q in process %d holds %s", l.identity, l.process.PID, e.scope))
 	case e.acquiring:
 		return nil, e.newStandbyRefusal("another request is acquiring " + e.scope.String())
 	}
@@ -274,7 +274,7 @@ func (e *election) endLocked(why string) {
 
 func (e *election) logLeadership(message string, l *leadership, more ...zap.Field) {
 	e.log.Info(message, append(more, zap.Stringer("scope", e.scope), zap.Stringer("epoch", l.epoch),
-		zap.String("identity", l.identity), zap.Int("pid", l.process.pid))...)
+		zap.String("identity", l.identity), zap.Int("pid", l.process.PID))...)
 }
 
 func (e *election) newStandbyRefusal(why string) *gate.Refusal {

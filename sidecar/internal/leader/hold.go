@@ -34,7 +34,7 @@ func (l *leadership) holder() lease.Holder {
 // binding is stored with the hold. As that of a stream, it makes a restarted sidecar release the hold
 // unless it is resumed within session.uncertain_after.
 func (l *leadership) binding(elected bool) node.Binding {
-	return node.Binding{PID: l.process.pid, StartTime: l.process.startTime, Stream: true, Elected: elected}
+	return node.Binding{Process: node.Process(l.process.Process), Stream: true, Elected: elected}
 }
 
 // storeElection lets the next sidecar process tell a leader from a candidate.

@@ -10,15 +10,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
-// process identifies a process until the machine reboots. The pid is that of the sidecar's namespace.
+// process is a caller and its user.
 type process struct {
-	pid       int
-	startTime uint64
-	uid       uint32
+	observe.Process
+	uid uint32
 }
 
 // isAlive is also true if the kernel cannot tell.
-func (p process) isAlive() bool { return observe.MayRun(p.pid, p.startTime) }
+func (p process) isAlive() bool { return p.State() != observe.Gone }
 
 // mark says under which hold a process was started. 0 is no mark.
 //
@@ -57,7 +56,7 @@ func (p process) setNewMark() (mark, error) {
 	}
 	m := minMark + rand.N(maxMark-minMark)
 	limit.Cur = uint64(m)
-	if err := unix.Prlimit(p.pid, markResource(), &limit, nil); err != nil {
+	if err := unix.Prlimit(p.PID, markResource(), &limit, nil); err != nil {
 		return 0, os.NewSyscallError("prlimit", err)
 	}
 	return m, nil
@@ -74,7 +73,7 @@ func (p process) readMark() mark {
 }
 
 func (p process) readMarkLimit() (limit unix.Rlimit, _ error) {
-	if err := unix.Prlimit(p.pid, markResource(), nil, &limit); err != nil {
+	if err := unix.Prlimit(p.PID, markResource(), nil, &limit); err != nil {
 		return limit, os.NewSyscallError("prlimit", err)
 	}
 	if !p.isAlive() { // the limit is that of a process that has reused the pid

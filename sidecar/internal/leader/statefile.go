@@ -38,12 +38,12 @@ type storedLeader struct {
 }
 
 func newStoredLeader(p process, identity string, m mark, acquireTime string, e epoch.Epoch) storedLeader {
-	return storedLeader{PID: p.pid, StartTime: p.startTime, UID: p.uid, Identity: identity, Mark: m, AcquireTime: acquireTime, Epoch: e}
+	return storedLeader{PID: p.PID, StartTime: p.StartTime, UID: p.uid, Identity: identity, Mark: m, AcquireTime: acquireTime, Epoch: e}
 }
 
 func (s storedLeader) toLeadership() *leadership {
 	return &leadership{
-		process:     process{pid: s.PID, startTime: s.StartTime, uid: s.UID},
+		process:     process{PID: s.PID, StartTime: s.StartTime, uid: s.UID},
 		identity:    s.Identity,
 		mark:        s.Mark,
 		acquireTime: s.AcquireTime,

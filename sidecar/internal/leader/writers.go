@@ -107,13 +107,13 @@ func (l *leadership) explainUncovered(p process) *gate.Refusal {
 	}
 	if l.previous != nil && l.previous.mark == p.readMark() {
 		refused := l.previous.refusal
-		refused.Detail = fmt.Sprintf("process %d belongs to an earlier hold of its controller, which must start it again: %s", p.pid, refused.Detail)
+		refused.Detail = fmt.Sprintf("process %d belongs to an earlier hold of its controller, which must start it again: %s", p.PID, refused.Detail)
 		return &refused
 	}
 	return &gate.Refusal{
 		Code: gate.CodeNoHold,
 		Detail: fmt.Sprintf("process %d, or a parent of it, was started before "+
-			"its controller %q was last elected; nothing was sent. The controller must start it again", p.pid, l.identity),
+			"its controller %q was last elected; nothing was sent. The controller must start it again", p.PID, l.identity),
 	}
 }
 
@@ -129,7 +129,7 @@ func (l *leadership) checkNotInherited(socket jobnet.SocketOwner) *gate.Refusal 
 			return &gate.Refusal{
 				Code: gate.CodeNoHold,
 				Detail: fmt.Sprintf("this connection is also open in process %d, which was "+
-					"started before %q was last elected; nothing was sent. Retry on a new connection", p.pid, l.identity),
+					"started before %q was last elected; nothing was sent. Retry on a new connection", p.PID, l.identity),
 			}
 		}
 	}
@@ -166,5 +166,5 @@ func (e *election) checkNotDescendant(c *caller) *gate.Refusal {
 }
 
 func (e *election) newDescendantRefusal(from sender) *gate.Refusal {
-	return e.newStandbyRefusal(fmt.Sprintf("only the controller in process %d may write it, and no process that it has started", from.controller.pid))
+	return e.newStandbyRefusal(fmt.Sprintf("only the controller in process %d may write it, and no process that it has started", from.controller.PID))
 }

@@ -113,9 +113,9 @@ func newStreamBinding(peer Peer, before node.Binding) node.Binding {
 		SilenceNeedsFree: before.SilenceNeedsFree,
 	}
 	if b.Work != "" && peer.showsCommand() {
-		b.PID, b.StartTime = peer.PID, peer.StartTime
+		b.Process = node.Process(peer.Process)
 	}
-	if b.PID == before.PID && b.StartTime == before.StartTime { // another process has other children
+	if b.Process == before.Process { // another process has other children
 		b.Supervised, b.Spared = before.Supervised, before.Spared
 		b.Pausable, b.Ancestors = before.Pausable, before.Ancestors
 	}
@@ -173,18 +173,19 @@ func checkDetachable(b node.Binding) error {
 }
 
 // findProcessToWatch also accepts an ancestor of another user: a runner often is root, and its jobs are not.
-func findProcessToWatch(ctx context.Context, pid int) (node.Binding, error) {
+func findProcessToWatch(ctx context.Context, pid int) (observe.Process, error) {
 	peer, err := peerFromContext(ctx)
 	if err != nil {
-		return node.Binding{}, err
+		return observe.Process{}, err
 	}
 	named, _ := translateCallerPID(peer.PID, pid) // newProcessBinding gives the reason
-	for _, ancestor := range peer.listAncestry() {
+	for _, ancestor := range peer.Ancestry() {
 		if ancestor.PID == named {
 			return ancestor, nil
 		}
 	}
-	return newProcessBinding(peer, pid)
+	b, err := newProcessBinding(peer, pid)
+	return observe.Process(b.Process), err
 }
 
 // watchDetached abandons a detached hold when the process that b watches ends, unless the hold watches
@@ -206,11 +207,10 @@ func (s *Server) watchDetached(key ownership.Key, b node.Binding) {
 	}()
 	go func() {
 		defer cancel()
-		watched := observe.Process{PID: b.WatchedPID, StartTime: b.WatchedStart}
-		if watched.AwaitExit(ctx) != nil {
+		if observe.Process(b.WatchedProcess()).AwaitExit(ctx) != nil {
 			return
 		}
-		if held, err := s.cfg.Keeper.Held(ctx, key); err == nil && held.Binding.WatchedPID == b.WatchedPID && held.Binding.WatchedStart == b.WatchedStart {
+		if held, err := s.cfg.Keeper.Held(ctx, key); err == nil && held.Binding.WatchedProcess() == b.WatchedProcess() {
 			s.cfg.Keeper.Abandon(key)
 		}
 	}()

@@ -22,7 +22,7 @@ func TestOnlyAnAncestorMayBeWatchedAcrossUsers(t *testing.T) {
 	parent, err := findProcessToWatch(ctx, os.Getppid())
 	require.NoError(t, err)
 	require.Equal(t, os.Getppid(), parent.PID)
-	require.Equal(t, observe.Alive, toProcess(parent).State())
+	require.Equal(t, observe.Alive, parent.State())
 
 	child := exec.CommandContext(t.Context(), "sleep", "1h")
 	require.NoError(t, child.Start())

@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/transport/wire"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/declared"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -78,10 +79,10 @@ func findPausedCommand(held node.Held, process node.Binding) string {
 	if held.Term.PausedCommand == "" {
 		return ""
 	}
-	ancestry := toBindings(toProcess(process).Ancestry())
+	ancestry := toNodeProcesses(observe.Process(process.Process).Ancestry())
 	for i := 1; i < len(ancestry); i++ {
 		isSpared := held.Binding.Spares(ancestry[i-1].ProcessID())
-		if ancestry[i].ProcessID() == held.Binding.ProcessID() && !isSpared {
+		if ancestry[i] == held.Binding.Process && !isSpared {
 			return held.Term.PausedCommand
 		}
 	}

@@ -25,7 +25,7 @@ func findJobSteps(ctx context.Context, job ownership.Job, pid int32) node.JobSte
 	if err != nil || peer.IsRelay { // behind a relay, the pid may be that of an unrelated process
 		return node.JobSteps{IsDeclared: true}
 	}
-	return stepstop.DescribeSteps(toProcess(root), observe.Process{PID: peer.PID, StartTime: peer.StartTime}, job)
+	return stepstop.DescribeSteps(root, peer.Process, job)
 }
 
 // moveJobSteps gives the steps of a hold another root. It changes no hold that has none declared, or has ended.

@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/telemetry/tracing"
 	"github.com/forgeyard/concurrency/shared/transport/wire"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -195,7 +196,7 @@ func checkMayComplete(p Peer, b once.Bound, holdKey string) error {
 	switch {
 	case b.HoldKey != "" && b.HoldKey != holdKey:
 		return &notAttemptOwnerError{b.Attempt, "a caller with the key of its hold (hold_key)"}
-	case b.HoldKey == "" && !p.isSelfOrDescendantOf(b.Binding):
+	case b.HoldKey == "" && !p.isSelfOrDescendantOf(observe.Process(b.Binding.Process)):
 		return &notAttemptOwnerError{b.Attempt, fmt.Sprintf("process %d, or one that it started", b.Binding.PID)}
 	}
 	return nil

@@ -44,8 +44,8 @@ func withSupervision(b node.Binding) node.Binding {
 // session or parent are still below it (prctl(2), PR_SET_CHILD_SUBREAPER). It fails if it cannot list the
 // children of the caller.
 func listCommand(caller node.Binding) ([]observe.Process, error) {
-	children, err := toProcess(caller).Children()
-	isSpared := func(p observe.Process) bool { return caller.Spares(toBinding(p).ProcessID()) }
+	children, err := observe.Process(caller.Process).Children()
+	isSpared := func(p observe.Process) bool { return caller.Spares(node.Process(p).ProcessID()) }
 	return observe.WithDescendants(slices.DeleteFunc(children, isSpared)), err
 }
 
@@ -126,7 +126,7 @@ func SearchProcesses(s node.Search) []node.Survivor {
 		}
 	}
 	for _, known := range s.Known {
-		p := observe.Process{PID: known.PID, StartTime: known.StartTime}
+		p := observe.Process(known.Process)
 		if p.PID != 0 && !slices.Contains(supervised, p) && p.State() != observe.Gone {
 			orphans = append(orphans, p)
 		}
@@ -144,7 +144,7 @@ func searchTree(tree node.ProcessTree) (found []observe.Process, hasSupervisor b
 		if err == nil && len(found) == 0 { // one pass can miss a process while it changes its parent
 			found, err = listCommand(tree.Supervisor)
 		}
-		if !toProcess(tree.Supervisor).HasBegunToExit() {
+		if !observe.Process(tree.Supervisor.Process).HasBegunToExit() {
 			return found, true, err
 		}
 	}
@@ -174,7 +174,7 @@ func killOrphans(orphans []observe.Process) {
 func toSurvivors(processes []observe.Process) (out []node.Survivor) {
 	slices.SortFunc(processes, func(a, b observe.Process) int { return cmp.Compare(a.PID, b.PID) })
 	for _, p := range slices.Compact(processes) {
-		out = append(out, node.Survivor{PID: p.PID, StartTime: p.StartTime, Name: safetext.Visible(p.Name())})
+		out = append(out, node.Survivor{Process: node.Process(p), Name: safetext.Visible(p.Name())})
 	}
 	return out
 }

@@ -24,11 +24,10 @@ import (
 
 // Peer is the calling process, as the kernel identifies it.
 type Peer struct {
-	PID       int
-	UID       uint32
-	StartTime uint64 // of the process, read when it connected; 0: it was gone, or is not visible
-	Name      string // of its program, read when it connected
-	IsRelay   bool   // it relays the socket for the client, as ssh and socat do
+	observe.Process // its StartTime is read when it connected; 0: it was gone, or is not visible
+	UID             uint32
+	Name            string // of its program, read when it connected
+	IsRelay         bool   // it relays the socket for the client, as ssh and socat do
 }
 
 type peerKey struct{}
@@ -116,10 +115,9 @@ func (p Peer) canSeeHoldOf(uid uint32) bool { return p.UID == uid || p.UID == 0 
 // canReadJournal reports whether the peer could also read the files of this sidecar.
 func (p Peer) canReadJournal() bool { return p.UID == 0 || int(p.UID) == os.Geteuid() }
 
-// isSelfOrDescendantOf reports whether the peer is the process of a binding, or was started by it
-// or by what that has started.
-func (p Peer) isSelfOrDescendantOf(b node.Binding) bool {
-	return toProcess(b).State() == observe.Alive && slices.Contains(p.listAncestry(), node.Binding{PID: b.PID, StartTime: b.StartTime})
+// isSelfOrDescendantOf reports whether the peer is this process, or was started by it or by what that has started.
+func (p Peer) isSelfOrDescendantOf(process observe.Process) bool {
+	return process.State() == observe.Alive && slices.Contains(p.Ancestry(), process)
 }
 
 // jobEntry begins the entry of an environment that has the id of a job.
@@ -129,8 +127,7 @@ const jobEntry = "FORGEYARD_JOB_ID="
 // not read its environment. Ancestors do not count: a caller can drop the variable to leave its job.
 func (p Peer) readJob() ownership.Job {
 	environment := observe.Environment(p.PID)
-	process := observe.Process{PID: p.PID, StartTime: p.StartTime}
-	if p.StartTime == 0 || process.State() != observe.Alive { // checked last, because the pid can be reused
+	if p.StartTime == 0 || p.State() != observe.Alive { // checked last, because the pid can be reused
 		return ""
 	}
 	for _, entry := range environment {
@@ -144,7 +141,7 @@ func (p Peer) readJob() ownership.Job {
 
 // origin says where the peer of a connection comes from. Each part is read once, and only if a request needs it.
 type origin struct {
-	listAncestry func() []node.Binding
+	listAncestry func() []node.Process
 	readJob      func() ownership.Job
 }
 
@@ -156,7 +153,7 @@ func withOrigin(ctx context.Context) context.Context {
 }
 
 // ancestryFromContext returns listAncestry of the caller.
-func ancestryFromContext(ctx context.Context) []node.Binding {
+func ancestryFromContext(ctx context.Context) []node.Process {
 	if o, ok := ctx.Value(originKey{}).(origin); ok {
 		return o.listAncestry()
 	}
@@ -172,12 +169,10 @@ func jobFromContext(ctx context.Context) ownership.Job {
 }
 
 // listAncestry returns the process of the peer, its parent, and so on, as far as this process sees them.
-func (p Peer) listAncestry() []node.Binding {
-	return toBindings(observe.Process{PID: p.PID, StartTime: p.StartTime}.Ancestry())
-}
+func (p Peer) listAncestry() []node.Process { return toNodeProcesses(p.Ancestry()) }
 
 // formatAncestors returns node.Binding.Ancestors for the result of listAncestry.
-func formatAncestors(ancestry []node.Binding) string {
+func formatAncestors(ancestry []node.Process) string {
 	var ids []string
 	for _, process := range ancestry[min(1, len(ancestry)):] {
 		ids = append(ids, process.ProcessID())
@@ -199,7 +194,7 @@ func newProcessBinding(peer Peer, pid int) (node.Binding, error) {
 		return refuse(why)
 	}
 	if named == peer.PID {
-		return node.Binding{PID: peer.PID, StartTime: peer.StartTime}, nil
+		return node.Binding{Process: node.Process(peer.Process)}, nil
 	}
 	info, err := os.Stat(fmt.Sprintf("/proc/%d", named))
 	if err != nil {
@@ -212,7 +207,7 @@ func newProcessBinding(peer Peer, pid int) (node.Binding, error) {
 	if err != nil {
 		return refuse(processNotVisible)
 	}
-	return toBinding(process), nil
+	return node.Binding{Process: node.Process(process)}, nil
 }
 
 const processNotVisible = "no such process, or /proc hides it from the sidecar"
@@ -246,23 +241,15 @@ func translateCallerPID(caller, pid int) (named int, why string) {
 }
 
 // Children returns the processes that a process has started, or adopted, and that are not gone.
-func Children(pid int) []node.Binding {
+func Children(pid int) []node.Process {
 	parent, _ := observe.Identify(pid) // one that is not visible shows no children
 	children, _ := parent.Children()
-	return toBindings(children)
+	return toNodeProcesses(children)
 }
 
-func toProcess(b node.Binding) observe.Process {
-	return observe.Process{PID: b.PID, StartTime: b.StartTime}
-}
-
-func toBinding(p observe.Process) node.Binding {
-	return node.Binding{PID: p.PID, StartTime: p.StartTime}
-}
-
-func toBindings(processes []observe.Process) (out []node.Binding) {
+func toNodeProcesses(processes []observe.Process) (out []node.Process) {
 	for _, p := range processes {
-		out = append(out, toBinding(p))
+		out = append(out, node.Process(p))
 	}
 	return out
 }

@@ -164,7 +164,7 @@ func (g *Guard) searchOnce(s node.PortSearch, record grantRecord) (found []node.
 			continue
 		}
 		name := safetext.Visible(u.Name())
-		found = append(found, node.Survivor{PID: u.PID, StartTime: u.StartTime, Name: name, Port: u.Port})
+		found = append(found, node.Survivor{Process: node.Process(u.Process), Name: name, Port: u.Port})
 		if verdict == kill && s.MayKill && u.Kill() == nil { // the next search shows what is left
 			g.cfg.Log.Warn("killed a process of an ended lease, because it still had the port open",
 				zap.Stringer("scope", s.Scope), zap.String("port", u.Port), zap.Int("pid", u.PID), zap.String("command", name))

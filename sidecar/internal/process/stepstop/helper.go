@@ -107,7 +107,7 @@ func (h *Helper) HasNothingToStop() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	isAlive := func(p observe.Process) bool { return p.State() == observe.Alive }
-	root := observe.Process{PID: h.Steps.RootPID, StartTime: h.Steps.RootStart}
+	root := observe.Process(h.Steps.Root())
 	return !isAlive(root) && !slices.ContainsFunc(h.Stopping, isAlive)
 }
 

@@ -49,7 +49,7 @@ func findTopmostScript(ancestry []observe.Process, job ownership.Job) observe.Pr
 
 // readRoot reports false if the root has ended, or is not visible.
 func readRoot(s node.StepSearch) (root, bool) {
-	top, isAlive := readTree(observe.Process{PID: s.Steps.RootPID, StartTime: s.Steps.RootStart}, s.Job)
+	top, isAlive := readTree(observe.Process(s.Steps.Root()), s.Job)
 	if !isAlive {
 		return root{}, false
 	}

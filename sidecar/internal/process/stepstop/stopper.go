@@ -38,7 +38,7 @@ func NewStopper(c clock.Clock) *Stopper {
 func (s *Stopper) Search(hold ownership.Key, search node.StepSearch) (left []node.Survivor) {
 	own := s.searchVisible(search)
 	for _, p := range own {
-		left = append(left, node.Survivor{PID: p.PID, StartTime: p.StartTime, Name: safetext.Visible(p.Name()), IsOfStep: true})
+		left = append(left, node.Survivor{Process: node.Process(p), Name: safetext.Visible(p.Name()), IsOfStep: true})
 	}
 	if search.Steps.Helper == "" {
 		return left
@@ -54,7 +54,7 @@ func (s *Stopper) searchVisible(search node.StepSearch) []observe.Process {
 	earlier := slices.Clone(s.stopping[key])
 	for _, known := range search.Known { // after a restart, only the node has them
 		if !known.IsOfHelper {
-			earlier = append(earlier, observe.Process{PID: known.PID, StartTime: known.StartTime})
+			earlier = append(earlier, observe.Process(known.Process))
 		}
 	}
 	processes := signalStep(search, earlier, nil)
