@@ -10,8 +10,7 @@ import (
 	"sync"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/rights"
@@ -35,13 +34,7 @@ func offerRightsSocket(run runConn) error {
 
 // newJobStart takes the socket of rights.Listen.
 func newJobStart(socket *os.File) jobStart {
-	return sync.OnceValues(func() (start rights.Rights, _ error) {
-		err := jobnet.WithFD(socket, func(fd int) (err error) {
-			start, err = rights.Receive(fd)
-			return err
-		})
-		return start, err
-	})
+	return sync.OnceValues(func() (rights.Rights, error) { return delivery.Ask(socket, rights.Receive) })
 }
 
 // checkCaller rejects the process that has connected a unix socket, unless it is known to have the rights of the start.
@@ -88,7 +81,7 @@ func readPeerRights(socket syscall.Conn, peer credentials) (r rights.Rights, err
 
 func identifyPeer(socket syscall.Conn) (process observe.Process, _ error) {
 	err := jobnet.WithFD(socket, func(fd int) error {
-		ids, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
+		ids, err := readPeerIDs(fd)
 		if err == nil {
 			process, err = observe.IdentifyPeer(fd, int(ids.Pid))
 		}

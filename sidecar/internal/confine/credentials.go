@@ -33,7 +33,7 @@ func readOwnCredentials() credentials {
 // readPeerCredentials returns those with which the other end of a unix socket has connected.
 func readPeerCredentials(socket syscall.Conn) (peer credentials, _ error) {
 	err := jobnet.WithFD(socket, func(fd int) error {
-		ids, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
+		ids, err := readPeerIDs(fd)
 		if err != nil {
 			return err
 		}
@@ -48,6 +48,10 @@ func readPeerCredentials(socket syscall.Conn) (peer credentials, _ error) {
 		return peer, fmt.Errorf("read the user of the caller: %w", err)
 	}
 	return peer, nil
+}
+
+func readPeerIDs(fd int) (*unix.Ucred, error) {
+	return unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
 }
 
 // readPeerGroups needs Linux 4.13. For a buffer that is too small, the kernel returns the size that it needs.

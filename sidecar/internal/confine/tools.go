@@ -9,6 +9,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/toolwrap"
@@ -98,20 +99,17 @@ func (n *Network) explainToolsInside(reason error) {
 }
 
 // findListenerPID returns 0 if nobody listens at a unix socket, or if that process is outside this container.
-func findListenerPID(path string) (pid int) {
+func findListenerPID(path string) int {
 	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: path})
 	if err != nil {
 		return 0
 	}
 	defer c.Close()
-	_ = jobnet.WithFD(c, func(fd int) error { // the pid stays 0 after a failure
-		peer, err := syscall.GetsockoptUcred(fd, syscall.SOL_SOCKET, syscall.SO_PEERCRED)
-		if err == nil {
-			pid = int(peer.Pid)
-		}
-		return err
-	})
-	return pid
+	listener, err := delivery.Ask(c, readPeerIDs)
+	if err != nil {
+		return 0
+	}
+	return int(listener.Pid)
 }
 
 // chooseHelperUser returns nil if the helper keeps the credentials of the run.

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"cmp"
-	"errors"
 	"net"
 	"slices"
 	"sync"
@@ -10,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
@@ -49,12 +49,8 @@ func (c *caller) findSocket() (jobnet.SocketOwner, *gate.Refusal) {
 // checkConnected fails after a reset. The socket with the caller's port may then be a new one, of
 // another process.
 func checkConnected(c *net.TCPConn) error {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return err
-	}
-	control := raw.Control(func(fd uintptr) { _, err = unix.Getpeername(int(fd)) })
-	return errors.Join(control, err)
+	_, err := delivery.Ask(c, unix.Getpeername)
+	return err
 }
 
 // findSender looks only at the controllers and their descendants, so other processes cost nothing.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/text/safetext"
+	"github.com/forgeyard/concurrency/sidecar/internal/delivery"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -38,13 +39,8 @@ func withPeerCredentials(ctx context.Context, c net.Conn) context.Context {
 	if !ok {
 		return ctx
 	}
-	raw, err := u.SyscallConn()
+	p, err := delivery.Ask(u, readPeer)
 	if err != nil {
-		return ctx
-	}
-	var p Peer
-	ctl := raw.Control(func(fd uintptr) { p, err = readPeer(int(fd)) })
-	if ctl != nil || err != nil {
 		return ctx
 	}
 	return context.WithValue(ctx, peerKey{}, p)
