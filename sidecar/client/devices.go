@@ -3,8 +3,6 @@ package client
 import (
 	"context"
 	"fmt"
-	"os"
-	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/device"
@@ -32,7 +30,7 @@ func (c *Client) AcquireAny(ctx context.Context, selectors []string, opts ...Opt
 func ShareDevices() Option {
 	return func(o *options) {
 		o.request.ShareDevices = true
-		o.request.Acquired = strings.ToValidUTF8(os.Getenv(ownership.AcquiredVariable), "\uFFFD")
+		o.request.Acquired = readVariable(ownership.AcquiredVariable)
 	}
 }
 
