@@ -39,7 +39,7 @@ func runCLI(ctx context.Context, args []string, p cli.Process) error {
 }
 
 // newRootCommand is the command that has all others. If the arguments begin with a command that needs the
-// sidecar, it leaves out those for users, because `forgeyard run` starts this program three times.
+// sidecar, it leaves out those for users, because each job waits for its start.
 func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 	root := cli.NewParentCommand("forgeyard", "Run jobs under leases, and inspect and manage those leases")
 	root.Long = root.Short + ".\n\n" + firstCommands
