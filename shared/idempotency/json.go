@@ -1,11 +1,10 @@
 package idempotency
 
 import (
-	"encoding/json"
+	"bytes"
+	"encoding/json/jsontext"
 	"strconv"
 	"strings"
-
-	"github.com/gowebpki/jcs"
 )
 
 // maxDepth is how deep a JSON text may nest to be canonicalised: every language's
@@ -16,50 +15,29 @@ const maxDepth = 100
 // would lose something by that: then two requests that say different things would
 // have one digest.
 func canonicalJSON(text []byte) ([]byte, bool) {
-	if !json.Valid(text) || !canCanonicalizeLosslessly(text) {
+	isValid := jsontext.Value(text).IsValid() // refuses duplicate names, lone surrogates, and what is not UTF-8
+	if !isValid || !canCanonicalizeLosslessly(text) {
 		return nil, false
 	}
-	canonical, err := jcs.Transform(text) // refuses duplicate names, lone surrogates, and what is not UTF-8
+	canonical := jsontext.Value(bytes.Clone(text))
+	err := canonical.Canonicalize()
 	return canonical, err == nil
 }
 
 // canCanonicalizeLosslessly reports whether every number of a valid JSON text keeps its value as a
 // double, and whether it nests at most maxDepth deep.
 func canCanonicalizeLosslessly(text []byte) bool {
-	depth := 0
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case c == '"':
-			i = endOfString(text, i)
-		case c == '[' || c == '{':
-			depth++
-			if depth > maxDepth {
-				return false
-			}
-		case c == ']' || c == '}':
-			depth--
-		case c == '-' || c >= '0' && c <= '9':
-			end := i + 1
-			for end < len(text) && strings.IndexByte("0123456789+-.eE", text[end]) >= 0 {
-				end++
-			}
-			if !roundTripsAsFloat(string(text[i:end])) {
-				return false
-			}
-			i = end - 1
+	decoder := jsontext.NewDecoder(bytes.NewReader(text))
+	for decoder.StackDepth() <= maxDepth {
+		token, err := decoder.ReadToken()
+		if err != nil {
+			return true // the end of the text
+		}
+		if token.Kind() == jsontext.KindNumber && !roundTripsAsFloat(token.String()) {
+			return false
 		}
 	}
-	return true
-}
-
-// endOfString is the index of the quote that closes the string begun at i.
-func endOfString(text []byte, i int) int {
-	for i++; text[i] != '"'; i++ {
-		if text[i] == '\\' {
-			i++
-		}
-	}
-	return i
+	return false
 }
 
 // roundTripsAsFloat reports whether the number reads the same after it was a double: 0.1
@@ -69,12 +47,8 @@ func roundTripsAsFloat(number string) bool {
 	if err != nil {
 		return false
 	}
-	canonical, err := jcs.NumberToJSON(value)
-	if err != nil {
-		return false
-	}
 	before, ok := parseDecimal(number)
-	after, _ := parseDecimal(canonical)
+	after, _ := parseDecimal(strconv.FormatFloat(value, 'e', -1, 64))
 	return ok && before == after
 }
 

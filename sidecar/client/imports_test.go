@@ -18,7 +18,7 @@ func TestTheClientNeedsOnlyTheseModules(t *testing.T) {
 	out, err := exec.Command("go", "list", "-deps", "-f", "{{with .Module}}{{.Path}}{{end}}", ".").Output()
 	require.NoError(t, err)
 	require.Subset(t, []string{
-		"github.com/cenkalti/backoff/v4", "github.com/forgeyard/concurrency", "github.com/gowebpki/jcs", "github.com/oklog/ulid/v2", "golang.org/x/sys", "golang.org/x/text",
+		"github.com/cenkalti/backoff/v4", "github.com/forgeyard/concurrency", "github.com/oklog/ulid/v2", "golang.org/x/sys", "golang.org/x/text",
 		// Client.API returns generated code, whose package also has the gRPC stubs and the HTTP routes.
 		"google.golang.org/grpc", "google.golang.org/protobuf", "google.golang.org/genproto/googleapis/api", "google.golang.org/genproto/googleapis/rpc",
 		"github.com/grpc-ecosystem/grpc-gateway/v2", "golang.org/x/net",

@@ -127,12 +127,11 @@ func purePackages() []string {
 }
 
 // checkPureImports: each other, the store contract's records, ULIDs, Unicode's one
-// spelling, JSON's canonical form, and the part of the standard library that has no
-// effects.
+// spelling, and the part of the standard library that has no effects.
 func checkPureImports(t *Tree) []string {
 	std := []string{
 		"bytes", "cmp", "container/heap", "crypto/hmac", "crypto/rand", "crypto/sha256", "crypto/subtle", "encoding", "encoding/base64",
-		"encoding/binary", "encoding/hex", "encoding/json", "errors", "fmt", "hash", "iter", "maps", "math", "math/bits",
+		"encoding/binary", "encoding/hex", "encoding/json", "encoding/json/jsontext", "errors", "fmt", "hash", "iter", "maps", "math", "math/bits",
 		"math/rand/v2", // with a seed that is passed in
 		"net/http", "net/url", "path", "regexp", "slices", "sort", "strconv", "strings",
 		"sync/atomic", // a View carries the counter of its hold for readers
@@ -146,7 +145,7 @@ func checkPureImports(t *Tree) []string {
 		}
 		for _, imp := range p.Imports {
 			pure := slices.Contains(std, imp) || slices.Contains(purePackages(), imp) ||
-				imp == "github.com/oklog/ulid/v2" || imp == "golang.org/x/text/unicode/norm" || imp == "github.com/gowebpki/jcs" || imp == "authority/store"
+				imp == "github.com/oklog/ulid/v2" || imp == "golang.org/x/text/unicode/norm" || imp == "authority/store"
 			if !pure {
 				out = append(out, fmt.Sprintf("%s imports %s", p.Path, imp))
 			}
