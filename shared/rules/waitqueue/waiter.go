@@ -22,12 +22,7 @@ type Waiter struct {
 	Session string `json:"session"`
 	// Node is the name in the certificate of the sidecar that has asked.
 	Node string `json:"node"`
-	// Holder, Origin and Purpose are copied to each lease. Origin is only shown to users, and may be zero.
-	Holder  lease.Holder  `json:"holder"`
-	Origin  lease.Origin  `json:"origin,omitzero"`
-	Purpose lease.Purpose `json:"purpose"`
-	// Lineage names the operation that the request belongs to, over several holders. It is empty if there is none.
-	Lineage string `json:"lineage,omitempty"`
+	lease.Requester
 	// ScopeRequests has at least one scope, and each only once. All are granted in one transaction, or none is.
 	ScopeRequests []ScopeRequest `json:"asks"`
 	// Mode is what the request does to others when it arrives. It comes from the request, or else from the
@@ -61,18 +56,7 @@ type Waiter struct {
 	// Finishing says that the handover of a domain waits for its operation, so it goes before all but those
 	// that continue a keep. The authority sets it, when the request arrives or later, and never clears it.
 	Finishing bool `json:"finishing,omitempty"`
-	// Live says that its sidecar accepts a grant that needs no claim. The policy decides whether it gets one.
-	Live bool `json:"live,omitempty"`
-	// Covered is lease.AcquireRequest.Covered. It is cleared when the request joins a queue, and so is never
-	// stored: the node may be dead when its turn comes, and a live grant would then block the scope.
-	Covered bool `json:"-"`
-	// Options are as the job has sent them, and go to the rules with each Request. They are zero if it has sent
-	// none.
-	Options lease.RequestOptions `json:"options,omitzero"`
-	// Confined says that its job has no network but the sidecar, which the policy of a device can require.
-	Confined bool `json:"confined,omitempty"`
-	// OneJob says that its sidecar ends with its job.
-	OneJob bool `json:"one_job,omitempty"`
+	lease.RequestTerms
 
 	// Devices has an entry for each device that the authority is to choose; see AsksForDevices. The grant
 	// fills in their scopes. Only such a request has the next four fields, which are set when it arrives.
@@ -194,26 +178,19 @@ func (w Waiter) Request(a ScopeRequest) lease.AcquireRequest {
 	return lease.AcquireRequest{
 		Session:      w.Session,
 		LeaseID:      a.Lease,
-		Holder:       w.Holder,
-		Origin:       w.Origin,
-		Purpose:      w.Purpose,
+		Requester:    w.Requester,
+		RequestTerms: w.RequestTerms,
 		Units:        a.Units,
 		Beside:       a.Units == 0,
 		Expected:     a.Expected,
-		Lineage:      w.Lineage,
 		Ordinal:      w.Ordinal,
 		Supersedable: w.Supersedable,
 		Rollback:     w.Rollback,
 		Reservation:  a.Reservation,
 		Override:     a.Override,
-		Live:         w.Live,
-		Covered:      w.Covered,
 		IfKept:       w.IfKept,
 		Finishing:    w.Finishing || w.Continues,
 		GivenBackBy:  a.GivenBackBy,
-		Options:      w.Options,
-		Confined:     w.Confined,
-		OneJob:       w.OneJob,
 	}
 }
 
