@@ -68,7 +68,7 @@ func core() []mutant {
 		{"no hook starts under a lost lease (I5)", "sidecar/node/resethooks.go", "if !h.isRenewed() {", "if false {", story("hook-after-a-lost-lease")},
 		{"a loss is not applied while the hook runs (FC-90)", "sidecar/node/resethooks.go", "n.quiescence.pinAppliedVersion(h)", "", story("hook-and-forced-release")},
 		{"a refused report of a failed hook is no end in order (FC-82)", "sidecar/node/resethooks.go", "c.Why = lease.CallerGone", "", story("failed-hook-and-refused-report")},
-		{"an interrupted hook is no reset (FC-82)", "sidecar/node/resethooks.go", "h.endReason = lease.CallerGone\n\t\th.ending = Ending{Succeeded: h.ending.Succeeded}", "", story("frozen-sidecar-with-hook")},
+		{"an interrupted hook is no reset (FC-82)", "sidecar/node/resethooks.go", "h.endReason = lease.CallerGone\n\t\th.ending = Ending{Succeeded: h.ending.Succeeded, Result: h.ending.Result}", "", story("frozen-sidecar-with-hook")},
 		{"a killed command has an unknown outcome (I6)", "sidecar/node/quiescence.go", "n.recordKilledWork(h)", "", story("killed-command-and-crash")},
 		{"a paused run is waited for until the deadline that it was told", "sidecar/node/quiescence.go", "t.Deadline = max(t.Deadline, n.previousMaxDeadline)", "", story("paused-run-and-restart")},
 		{"only the same journal accounts for a lease (I6)", "sidecar/node/accounts.go", "ok && c.Journal == n.cfg.Journal", "ok && c.Journal != \"\"", story("damaged-files")},

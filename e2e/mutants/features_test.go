@@ -24,7 +24,7 @@ func acknowledgedGuards() []mutant {
 		{"reopen: operators lets no node resolve", "shared/lease/reconcile.go", `if p.OnlyOperatorsReopen && r.Actor == "" {`, "if false {", rules},
 		{"I6: a node does not reopen a quarantine", "shared/lease/reconcile.go", `if c.Scope.State == Quarantined && r.Actor == "" {`, "if false {", rules},
 		{"FC-82: a late failure spares the next holder", "shared/lease/result.go", "(isOpenOrUnsettled || r.Epoch >= rec.Epoch)", "true", rules},
-		{"FC-38: an interrupted hook keeps the success of its job", "sidecar/node/resethooks.go", "Ending{Succeeded: h.ending.Succeeded}", "Ending{}", story("interrupted-hook-and-ordinal")},
+		{"FC-38: an interrupted hook keeps the success of its job", "sidecar/node/resethooks.go", "Succeeded: h.ending.Succeeded, ", "", story("interrupted-hook-and-ordinal")},
 		{"FC-38: a success under a shared lease waits for the disk", "sidecar/node/hold.go", "h.request.Ordinal != 0 &&", "false &&", story("unstored-success-of-a-shared-lease")},
 		{"FC-38: a success before a hook waits for the disk", "sidecar/node/hold.go", "h.request.Ordinal != 0 &&", "h.request.Ordinal != 0 && !h.term.Cleaning &&", story("unstored-success-and-hook")},
 		{"FC-38: a success that is not stored is an error", "sidecar/keeper/release.go", "case n.CarriesSuccess &&", "case false &&", "./sidecar/keeper -run=TestFC38_"},

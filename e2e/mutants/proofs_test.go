@@ -37,7 +37,7 @@ func proofRules() []mutant {
 		{"a job that has used Docker is not fenced", rule, "if e.Bypassed {", "if false {", storyBreaks("bypass-of-an-older-command-comes-with-the-release", "I6")},
 		{"a release rules a bypass out", rule, "if isFirstRelease && ", "if false && isFirstRelease && ",
 			storyBreaks("idle-job-of-an-older-command-outlasts-a-restart", "expect")},
-		{"a success rules no bypass out", rule, " || result.Status == lease.JobSucceeded", "", unit + "TakesOnly"},
+		{"a success rules no bypass out", rule, " || e.Result.Status == lease.JobSucceeded", "", unit + "TakesOnly"},
 		{"a program inside a run rules no bypass out", rule, "return h.request.Binding.Supervised || ", "return true || ", unit + "TakesOnly"},
 		{"a release rules no bypass out while its lease goes on", rule, " || n.sharing.findRemainingSharer(h) != nil", "", unit + "EndsWith"},
 		{"a job without a write is accounted so", "sidecar/node/accounts.go", " && !q.SentNoWrite", "", storyBreaks("idle-job-ends-while-its-sidecar-is-away", "idle")},

@@ -19,7 +19,7 @@ func stepGuards() []mutant {
 		{"a retry is refused only under reconcile", inNode, " && h.blocksAfterUnknownOutcome() {", " {", attemptTests},
 		{"a retry is refused before the policy is known again", inNode, " || awaitsPolicy", " || awaitsPolicy && false", attemptTests},
 		{"the kill of a run is remembered", inNode, "h.activity != finished || ", "", attemptTests},
-		{"the kill of a command is remembered", inNode, " || h.ending.isExitOfSignal(h.statedResult.ExitCode)", "", attemptTests},
+		{"the kill of a command is remembered", inNode, " || h.ending.isExitOfSignal()", "", attemptTests},
 		{"a step that has blocked its scope is not remembered", inNode, " || blocksOwnScope {", " || blocksOwnScope && false {", attemptTests},
 		{"a killed step is stored", inNode, "n.storeRequest(member)", "", attemptTests},
 

@@ -25,16 +25,16 @@ type interruptions struct{ *Node }
 
 // onRelease handles the release of a hold by its caller. A job that succeeds has dealt with the interruptions of
 // its steps. But a trap can report a success while a run around it is being cancelled.
-func (n *interruptions) onRelease(h *hold, result lease.JobResult, e Ending) {
+func (n *interruptions) onRelease(h *hold, e Ending) {
 	if !h.stage.isHeld() {
 		return
 	}
-	wasEndedByOthers := result.Interruption != "" || e.isExitOfSignal(result.ExitCode) || h.yieldsToNewerJob(result)
+	wasEndedByOthers := e.Result.Interruption != "" || e.isExitOfSignal() || h.yieldsToNewerJob(e.Result)
 	if wasEndedByOthers || e.Crashed {
 		n.markJob(h.request)
 		return
 	}
-	hasSucceeded := result.Status == lease.JobSucceeded && !h.shared
+	hasSucceeded := e.Result.Status == lease.JobSucceeded && !h.shared
 	if !hasSucceeded || !n.accounts.covers[h.lease].Interrupted {
 		return
 	}
@@ -45,16 +45,16 @@ func (n *interruptions) onRelease(h *hold, result lease.JobResult, e Ending) {
 	}
 }
 
-// isExitOfSignal reports whether code says that a signal has ended a command. A shell adds 128 to the number of the
-// signal, and Go and Python give a negative code. SIGPIPE usually comes from the script itself, as from `| head`, so it
-// counts only if the caller says so.
-func (e Ending) isExitOfSignal(code int) bool {
+// isExitOfSignal reports whether the exit code says that a signal has ended a command. A shell adds 128 to the number of
+// the signal, and Go and Python give a negative code. SIGPIPE usually comes from the script itself, as from `| head`, so
+// it counts only if the caller says so.
+func (e Ending) isExitOfSignal() bool {
 	const shellOffset, sigpipe, lastSignal = 128, 13, 64
-	signal := code - shellOffset
+	signal := e.Result.ExitCode - shellOffset
 	if signal == sigpipe {
 		return e.Killed
 	}
-	return code < 0 || (signal > 0 && signal <= lastSignal)
+	return e.Result.ExitCode < 0 || (signal > 0 && signal <= lastSignal)
 }
 
 // yieldsToNewerJob reports whether the job of h was superseded, and ends without a success. That is a cancel,

@@ -15,14 +15,14 @@ func (m BasicOptions) usesKeep() bool { return m.KeepFor > 0 || m.IfKept }
 
 // decideKeep decides whether the release of h asks for a keep. The authority still refuses one after an unknown
 // outcome. Call it after interruptions.onRelease.
-func (n *callers) decideKeep(h *hold, e Ending, result lease.JobResult) {
+func (n *callers) decideKeep(h *hold, e Ending) {
 	mayKeep := h.request.KeepFor > 0 && e.HandOnTo == ""
 	h.keeps = mayKeep && e.Succeeded
 	h.noKeepReason = ""
 	if h.keeps || !mayKeep || !h.options.KeepsDespiteFailure {
 		return
 	}
-	h.noKeepReason = findKeepObstacle(result, n.accounts.covers[h.lease].Interrupted)
+	h.noKeepReason = findKeepObstacle(e.Result, n.accounts.covers[h.lease].Interrupted)
 	h.keeps = h.noKeepReason == ""
 }
 

@@ -131,13 +131,13 @@ func (n *proofs) storeBypass(id string, b Bypass) {
 }
 
 // onRelease takes the word of a caller whose job has ended. A run does not check for a bypass after a success.
-func (n *proofs) onRelease(h *hold, e Ending, result lease.JobResult) {
+func (n *proofs) onRelease(h *hold, e Ending) {
 	if e.Bypassed {
 		n.markJobBypassed(h.request)
 		return
 	}
 	c := n.accounts.covers[h.lease]
-	if c.Bypass != BypassUnreported || result.Status == lease.JobSucceeded {
+	if c.Bypass != BypassUnreported || e.Result.Status == lease.JobSucceeded {
 		return
 	}
 	isFirstRelease := h.activity != finished

@@ -109,7 +109,7 @@ func (n *resetHooks) onHookEnded(h *hold, r Reset) {
 		n.work.Undo = append(n.work.Undo, h.lease)
 	case ResetInterrupted:
 		h.endReason = lease.CallerGone
-		h.ending = Ending{Succeeded: h.ending.Succeeded}
+		h.ending = Ending{Succeeded: h.ending.Succeeded, Result: h.ending.Result}
 	}
 	n.results.storeReset(h)
 	if h.reliance == orphaned {

@@ -66,7 +66,7 @@ func (h *hold) blocksAfterUnknownOutcome() bool {
 // itself, although its connections may have started work under the others.
 func (n *jobs) rememberIfStepWasKilled(h *hold) {
 	r := h.request
-	wasKilled := h.activity != finished || h.ending.isExitOfSignal(h.statedResult.ExitCode)
+	wasKilled := h.activity != finished || h.ending.isExitOfSignal()
 	if r.Binding.Step == "" || !wasKilled {
 		return
 	}
@@ -125,5 +125,5 @@ func (h *hold) stepResultFor(kept *hold) lease.JobResult {
 	if h.statesSuccess() && !kept.term.Confirm {
 		return lease.JobResult{Status: lease.JobSucceeded}
 	}
-	return lease.JobResult{Interruption: h.statedResult.Interruption}
+	return lease.JobResult{Interruption: h.ending.Result.Interruption}
 }
