@@ -265,7 +265,8 @@ func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.Ho
 	request := &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Succeeded: r.succeeded && isGreen, CancelledAt: r.cancelledAt}
 	// Only GitLab starts a release beside the cancelled script. Elsewhere, the renewals can last as long as the runner.
 	request.AfterRenewals = len(r.cancelledAt) > 0 && cijob.IsGitLab(r.app.Process)
-	wrap.WithResult(r.result)(request)
+	request.Result = string(r.result.Status)
+	request.ExitCode = int32(r.result.ExitCode)
 	r.addLeftBehind(request)
 	last, err := r.sendRelease(ctx, c, h, request)
 	if err != nil || !wrap.IsHeld(h) {

@@ -67,9 +67,8 @@ func (r *checkRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 		err = &checkError{scope: hold.Scope(), why: r.network.choice.describeError(refusal)}
 	}
 	closeFiles()
-	if err == nil && end.countsAsKill(end.Code) && !runner.recordUnknownOutcome(ctx, wrap.DescribeExitCode(end.Code)) {
-		end.skipsRelease = true
-	}
+	isKillUnrecorded := err == nil && end.countsAsKill(end.Code) && !runner.recordUnknownOutcome(ctx, wrap.DescribeExitCode(end.Code))
+	end.skipsRelease = end.WasKilled || isKillUnrecorded
 	result := judgeCommand(end)
 	hiddenFailure := end.describeHiddenFailure()
 	switch {

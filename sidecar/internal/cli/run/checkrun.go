@@ -39,7 +39,7 @@ func (r *checkRun) reconcileScope(ctx context.Context, at *sidecarConn, hold *cl
 	defer r.network.closeNetworkAndSSH()
 	end, err := r.checkAndReopen(ctx, at, hold, signals)
 	var released releaseResult
-	if end.mayRelease() {
+	if !end.skipsRelease {
 		releaser := &releaser{invocation: r.invocation, hold: hold, signals: signals}
 		released = releaser.release(ctx, end)
 	}

@@ -28,7 +28,7 @@ type commandEnd struct {
 	mayHaveBypassed bool
 	// isOutputRead is true if the output of the run still had its reader at the end of the command.
 	isOutputRead bool
-	// skipsRelease is true if the run must end without a release, although the watcher has not killed the command.
+	// skipsRelease is true if only the end of this process can tell the sidecar that the outcome is unknown.
 	skipsRelease bool
 	// result goes into the history of the scope.
 	result lease.JobResult
@@ -44,14 +44,10 @@ type drainResult struct {
 	wasSignalled bool
 }
 
-// mayRelease is false if only the end of this process can tell the sidecar that the outcome is unknown.
-func (e commandEnd) mayRelease() bool { return !e.WasKilled && !e.skipsRelease }
-
 // hasLostHold is false for a command that was told to end while its hold went on: unconfirmed, or superseded.
 func (e commandEnd) hasLostHold() bool {
-	_, isUnconfirmed := errors.AsType[*wrap.UnconfirmedError](e.Verdict)
 	_, isSuperseded := errors.AsType[*client.SupersededError](e.Verdict)
-	return e.Verdict != nil && !isUnconfirmed && !isSuperseded
+	return e.Verdict != nil && !e.WasUnconfirmed() && !isSuperseded
 }
 
 // describeHiddenFailure says why a command has failed, although its exit code may be 0. It is empty if it has not.

@@ -65,12 +65,17 @@ func (r *commandRunner) run(ctx context.Context) (commandEnd, error) {
 		end.mayHaveBypassed = !r.network.isAllFenced(ctx)
 		r.network.reportNamespacesAfterFailure()
 	}
-	if !end.hasLostHold() && end.countsAsKill(end.CodeOfWork()) {
-		hasExitedByItself := end.Verdict == nil && !end.WasKilled && !end.WasCancelled
-		keepsFailures := r.flags.keepOnFailure.Time > 0 // the block keeps the state
-		end.hasCrashed = hasExitedByItself && !keepsFailures && !end.mayHaveBypassed
-		end.skipsRelease = !r.recordUnknownOutcome(ctx, wrap.DescribeExitCode(end.CodeOfWork()))
+	if !end.countsAsKill(end.CodeOfWork()) {
+		return end, nil
 	}
+	if end.hasLostHold() {
+		end.skipsRelease = true
+		return end, nil
+	}
+	hasExitedByItself := end.Verdict == nil && !end.WasKilled && !end.WasCancelled
+	keepsFailures := r.flags.keepOnFailure.Time > 0 // the block keeps the state
+	end.hasCrashed = hasExitedByItself && !keepsFailures && !end.mayHaveBypassed
+	end.skipsRelease = !r.recordUnknownOutcome(ctx, wrap.DescribeExitCode(end.CodeOfWork()))
 	return end, nil
 }
 

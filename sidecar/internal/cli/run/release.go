@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -25,7 +27,8 @@ type releaser struct {
 	invocation
 	hold    *client.Hold
 	signals <-chan os.Signal
-	// isRemote is true if the command is the job of `forgeyard run --via`.
+	// isRemote is true if the command is the job of `forgeyard run --via`. Each release then says that the remote
+	// work has ended, because WatchRemote returns only when the job can work no more.
 	isRemote bool
 	// printedStoreFailure is the cause that the wait has printed, which the release does not repeat.
 	printedStoreFailure string
@@ -57,18 +60,10 @@ func (r releaseResult) notKeptError() error {
 
 // releaseAfterCommand ends the hold in the way that the end of its command calls for. That can be without a release.
 func (r *releaser) releaseAfterCommand(ctx context.Context, end commandEnd) releaseResult {
-	switch {
-	case end.hasLostHold():
-		if !end.mayRelease() || end.countsAsKill(end.Code) {
-			return releaseResult{}
-		}
-	case end.result.Status == lease.JobSucceeded:
-		return r.release(ctx, end, r.buildSuccessOptions()...)
-	case end.countsAsKill(end.CodeOfWork()):
-		if end.skipsRelease {
-			return releaseResult{}
-		}
-	case end.Verdict == nil:
+	if end.skipsRelease {
+		return releaseResult{}
+	}
+	if end.Verdict == nil && !end.countsAsKill(end.CodeOfWork()) {
 		if until, isDetached := r.keepAfterFailure(ctx, end); isDetached {
 			return releaseResult{detachedUntil: until}
 		}
@@ -76,26 +71,11 @@ func (r *releaser) releaseAfterCommand(ctx context.Context, end commandEnd) rele
 	return r.release(ctx, end)
 }
 
-// buildSuccessOptions returns the options for the release after a success. They record the ordinal, make the keep,
-// and name the next request.
-func (r *releaser) buildSuccessOptions() []client.Ending {
-	var out []client.Ending
-	if r.flags.ordinal > 0 || r.flags.keep.period.Given {
-		out = append(out, client.Succeeded())
-	}
-	heir, err := r.flags.resolveHandOnTarget()
-	if err != nil {
-		r.app.Say("%v; %s goes to the next request in the queue", err, r.request.scopes[0])
-	} else if heir != "" {
-		out = append(out, client.HandOnTo(heir))
-	}
-	return out
-}
-
 // release releases the scope and reports unknown outcomes. It waits for what the job has sent, and for the
 // effects that are under way, but not for longer than the lease lives. A keep needs the response of the authority,
 // so it also waits for the grace. A signal ends this wait.
-func (r *releaser) release(ctx context.Context, end commandEnd, how ...client.Ending) (result releaseResult) {
+func (r *releaser) release(ctx context.Context, end commandEnd) (result releaseResult) {
+	request := r.buildRelease(end)
 	grace := r.graceOfKeep(r.hold.Current(), end)
 	ctx, cancelWait := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancelWait()
@@ -108,7 +88,7 @@ func (r *releaser) release(ctx context.Context, end commandEnd, how ...client.En
 	}
 	released := make(chan response, 1)
 	go func() {
-		unknown, err := r.releaseOrStore(ctx, end.WasCancelled, append(how, r.withEndOfCommand(end)))
+		unknown, err := r.releaseOrStore(ctx, end.WasCancelled, request)
 		released <- response{unknown, err}
 	}()
 	endAfterSignal := sync.OnceFunc(func() {
@@ -174,29 +154,40 @@ func (r *releaser) readSidecarStatus(ctx context.Context) (s *pb.StatusResponse,
 	return s, err
 }
 
-// withEndOfCommand reports the result, when processes were told to end, and whether a cancel of the job was the reason.
-func (r *releaser) withEndOfCommand(end commandEnd) client.Ending {
-	return func(request *pb.LocalReleaseRequest) {
-		wrap.WithResult(end.result)(request)
-		r.withRemoteEnd(request)
-		request.Crashed = end.hasCrashed
-		request.Bypassed = r.flags.fence.isConfined() && end.mayHaveBypassed
-		if end.countsAsKill(end.Code) {
-			request.KilledAt = wire.ToTime(end.ExitedAt)
-		}
-		client.CancelledAt(end.CancelTimes...)(request)
-		switch {
-		case end.WasUnconfirmed():
-			request.EndedFor = string(lease.JobLostLease)
-		case len(end.CancelTimes) > 0 && !end.WasCancelled:
-			request.EndedFor = "left-behind"
-		}
+// buildRelease reports the result, when processes were told to end, and whether a cancel of the job was the reason.
+// After a success it also records the ordinal, makes the keep, and names the next request.
+func (r *releaser) buildRelease(end commandEnd) *pb.LocalReleaseRequest {
+	request := &pb.LocalReleaseRequest{
+		Result:      string(end.result.Status),
+		ExitCode:    int32(end.result.ExitCode),
+		Crashed:     end.hasCrashed,
+		Bypassed:    r.flags.fence.isConfined() && end.mayHaveBypassed,
+		RemoteEnded: r.isRemote,
 	}
+	if end.countsAsKill(end.Code) {
+		request.KilledAt = wire.ToTime(end.ExitedAt)
+	}
+	client.CancelledAt(end.CancelTimes...)(request)
+	switch {
+	case end.WasUnconfirmed():
+		request.EndedFor = string(lease.JobLostLease)
+	case len(end.CancelTimes) > 0 && !end.WasCancelled:
+		request.EndedFor = "left-behind"
+	}
+	if end.result.Status == lease.JobSucceeded {
+		heir, err := r.flags.resolveHandOnTarget()
+		if err != nil {
+			r.app.Say("%v; %s goes to the next request in the queue", err, r.request.scopes[0])
+		}
+		request.HandOnTo = heir
+		request.Succeeded = r.flags.ordinal > 0 || r.flags.keep.period.Given
+	}
+	return request
 }
 
-// withRemoteEnd is right for every release, because WatchRemote returns only when the job can work no more.
-func (r *releaser) withRemoteEnd(request *pb.LocalReleaseRequest) {
-	request.RemoteEnded = r.isRemote
+// sendRelease is Hold.Release with the fields of request.
+func (r *releaser) sendRelease(ctx context.Context, request *pb.LocalReleaseRequest) (unknown int, _ error) {
+	return r.hold.Release(ctx, func(sent *pb.LocalReleaseRequest) { proto.Merge(sent, request) })
 }
 
 // graceOfKeep returns how long the release after this end may wait beyond the hard deadline.
@@ -251,6 +242,6 @@ func (r *releaser) confirmSuccessStored(ctx context.Context, released releaseRes
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wrap.MinOutcomeTimeout)
 	defer cancel()
-	_, err := r.hold.Release(ctx, client.Succeeded(), client.NoWait(), r.withRemoteEnd)
+	_, err := r.sendRelease(ctx, &pb.LocalReleaseRequest{Succeeded: true, NoWait: true, RemoteEnded: r.isRemote})
 	return err
 }

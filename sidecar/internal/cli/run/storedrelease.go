@@ -44,10 +44,10 @@ func (r *releaser) requestReleaseFile() {
 
 // releaseOrStore is Hold.Release, and stores a release that the sidecar may not have. It returns errReleaseStored if
 // that is left to the next sidecar.
-func (r *releaser) releaseOrStore(ctx context.Context, wasCancelled bool, how []client.Ending) (unknown int, _ error) {
+func (r *releaser) releaseOrStore(ctx context.Context, wasCancelled bool, request *pb.LocalReleaseRequest) (unknown int, _ error) {
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	store := sync.OnceValue(func() error { return writeRelease(r.releaseFile.Load(), r.hold, how) })
+	store := sync.OnceValue(func() error { return writeRelease(r.releaseFile.Load(), r.hold, request) })
 	go func() {
 		if clock.Wait(ctx, r.clock, storeReleaseAfter) != nil {
 			return
@@ -60,7 +60,7 @@ func (r *releaser) releaseOrStore(ctx context.Context, wasCancelled bool, how []
 			giveUp()
 		}
 	}()
-	unknown, err := r.hold.Release(ctx, how...)
+	unknown, err := r.sendRelease(ctx, request)
 	hasNoResponse := errors.Is(err, client.ErrUnreachable) || ctx.Err() != nil
 	if err == nil || !hasNoResponse {
 		return unknown, err
@@ -72,15 +72,11 @@ func (r *releaser) releaseOrStore(ctx context.Context, wasCancelled bool, how []
 	return unknown, err
 }
 
-func writeRelease(file *os.File, h *client.Hold, how []client.Ending) error {
+func writeRelease(file *os.File, h *client.Hold, request *pb.LocalReleaseRequest) error {
 	if file == nil {
 		return errNoReleaseFile
 	}
-	release := &pb.LocalReleaseRequest{}
-	for _, apply := range how {
-		apply(release)
-	}
-	encoded, err := proto.Marshal(release)
+	encoded, err := proto.Marshal(request)
 	if err != nil {
 		return err
 	}

@@ -144,17 +144,15 @@ func (r *commandRunner) runRemoteCommand() (commandEnd, error) {
 // the connections that the job has left open.
 func (r *commandRunner) endSilentJob(w *wrap.Watcher) commandEnd {
 	r.reportRemoteEnd()
-	ending := wrap.Ending{Verdict: w.Verdict(), WasKilled: true}
-	if ending.Verdict != nil {
-		return commandEnd{Ending: ending}
+	if verdict := w.Verdict(); verdict != nil {
+		return commandEnd{Verdict: verdict, WasKilled: true} // by the job, at the end of its last permit
 	}
-	ending.Verdict = errSilentJob
 	if r.recordUnknownOutcome(r.hold.Context(), effect.ReasonLinkDown) {
 		ctx, cancel := context.WithTimeout(context.Background(), sidecarCallTimeout)
 		defer cancel()
 		_ = r.hold.Work(ctx, "") // else the sidecar records the command a second time
 	}
-	return commandEnd{Ending: ending}
+	return commandEnd{Verdict: errSilentJob, skipsRelease: true}
 }
 
 // buildGrant leaves out unix sockets, and the variables with which a run could work under the hold.

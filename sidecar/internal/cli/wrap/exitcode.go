@@ -11,10 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/cli/joblog"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
@@ -112,13 +109,4 @@ func WithExitReporting(a *cli.App, cmd *cobra.Command) *cobra.Command {
 		return err
 	}
 	return cmd
-}
-
-// WithResult reports a result for the history of the scope. Unlike client.Succeeded, it records no ordinal
-// and keeps no scope.
-func WithResult(result lease.JobResult) client.Ending {
-	return func(r *pb.LocalReleaseRequest) {
-		r.Result = string(result.Status)
-		r.ExitCode = int32(result.ExitCode)
-	}
 }
