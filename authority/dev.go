@@ -91,8 +91,7 @@ func checkTenants(tenants []string) error {
 		return errors.New("--tenant: must name at least one tenant")
 	}
 	for _, t := range tenants {
-		var invalid *scope.InvalidError
-		if errors.As(scope.CheckTenant(t), &invalid) {
+		if invalid, ok := errors.AsType[*scope.InvalidError](scope.CheckTenant(t)); ok {
 			return fmt.Errorf("--tenant %q: %s", t, invalid.Allowed)
 		}
 	}

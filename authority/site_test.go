@@ -110,7 +110,7 @@ func TestOnlyAKnownSiteMaySendALongQuestion(t *testing.T) {
 		require.NoError(t, err)
 		to, err := west.newSiteTransport()
 		require.NoError(t, err)
-		q := sites.Message{ID: strings.Repeat("x", size), Credentials: link.Credentials(), Message: domain.Message{From: "east", To: "west", Founder: "east"}}
+		q := sites.Message{ID: strings.Repeat("x", size), Credentials: link.Credentials(), From: "east", To: "west", Founder: "east"}
 		_, err = link.Ask(east.admin, domain.Peer{Name: "west", Address: "https://" + west.at.OperatorAPI, Credentials: to.Credentials()}, q)
 		return err
 	}

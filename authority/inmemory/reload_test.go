@@ -2,6 +2,7 @@ package inmemory_test
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -19,9 +20,7 @@ import (
 // phone returns an entry of the inventory.
 func phone(name string, labels device.Labels) inmemory.Device {
 	d := inmemory.Device{Scope: "acme/device:" + name, Labels: map[string]string{}}
-	for label, value := range labels.All() {
-		d.Labels[label] = value
-	}
+	maps.Insert(d.Labels, labels.All())
 	return d
 }
 

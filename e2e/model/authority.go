@@ -54,7 +54,7 @@ type authorityView struct {
 
 // newAuthority returns one whose first expiry pause is over.
 func newAuthority(cfg *Config) *authority {
-	a := &authority{server: server{cfg: cfg}, intern: memo.Interner[response]()}
+	a := &authority{cfg: cfg, intern: memo.Interner[response]()}
 	pushes := memo.Interner[request]()
 	a.push = func(to connection, news node.News) {
 		if len(news.Grants) > 0 {

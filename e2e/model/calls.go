@@ -37,7 +37,7 @@ func (c *calls) findOrAddHold(key ownership.Key) *hold {
 	if i := slices.IndexFunc(c.holds, func(h *hold) bool { return h.Term.Key == key }); i >= 0 {
 		return c.holds[i]
 	}
-	h := &hold{Entry: node.Entry{Term: ownership.Term{Key: key}}}
+	h := &hold{Term: ownership.Term{Key: key}}
 	c.holds = append(c.holds, h)
 	return h
 }

@@ -21,8 +21,8 @@ type components struct {
 
 // New returns a world in which no sidecar runs yet. It panics if the authority refuses cfg.
 func New(cfg Config) World {
-	w := World{cfg: &cfg}
-	w.authority = memo.Start(newAuthority(&cfg))
+	w := World{cfg: &cfg,
+		authority: memo.Start(newAuthority(&cfg))}
 	for i := range cfg.Nodes {
 		w.machines[i] = memo.Start(newMachine(&cfg, i))
 	}

@@ -181,12 +181,10 @@ func (r *Relay) relayConnection(client net.Conn) {
 		defer r.mu.Unlock()
 		delete(r.conns, p)
 	}()
-	r.done.Add(1)
-	go func() {
-		defer r.done.Done()
+	r.done.Go(func() {
 		defer p.close()
 		r.copyBytes(p, p.server, p.client, ToServer)
-	}()
+	})
 	r.copyBytes(p, p.client, p.server, ToClient)
 }
 

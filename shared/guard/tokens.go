@@ -122,7 +122,7 @@ func parseOffers(h http.Header) ([]offer, error) {
 
 func parseFirstOffer(h http.Header) (offer, error) {
 	keys, m, err := FromHeader(h)
-	return offer{Token: Token{Keys: keys, Mark: m}}, err
+	return offer{Keys: keys, Mark: m}, err
 }
 
 func parseFurtherOffer(entry string) (offer, error) {

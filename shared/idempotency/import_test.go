@@ -12,7 +12,7 @@ import (
 )
 
 func factsAtWest(owner string) lease.Facts {
-	row := domain.Row{Claim: domain.Claim{Pattern: domain.Rest, Site: owner}}
+	row := domain.Row{Pattern: domain.Rest, Site: owner}
 	return lease.Facts{Now: time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC), Domains: domain.State{Site: "west", Rows: []domain.Row{row}}.Index()}
 }
 

@@ -24,12 +24,10 @@ func setupDevice(t *testing.T) *testbed {
 func (b *testbed) releaseAfterReset(session, id string, e epoch.Epoch, unknown int, failed string) lease.Answer {
 	b.t.Helper()
 	return b.applyChange(lease.Cleaned(b.facts, b.policy, b.c, lease.CleanedRequest{
-		Failed: failed,
-		ReleaseRequest: lease.ReleaseRequest{
-			Ref:        b.leaseRef(session, id, e),
-			Why:        lease.Released,
-			Quiescence: lease.Quiescence{Unknown: unknown},
-		},
+		Failed:     failed,
+		Ref:        b.leaseRef(session, id, e),
+		Why:        lease.Released,
+		Quiescence: lease.Quiescence{Unknown: unknown},
 	}))
 }
 

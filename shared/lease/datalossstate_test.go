@@ -42,7 +42,7 @@ func TestCloseUnseen_ClosesAnIdleScopeUntilItHasANewEpoch(t *testing.T) {
 		return func(b *testbed) { b.c.Scope.Epoch = g<<epoch.CounterBits + 1 }
 	}
 	serveIn := func(g epoch.Generation) func(*testbed) {
-		row := domain.Row{Claim: domain.Claim{Pattern: domain.Rest, Site: "east", Generation: g}}
+		row := domain.Row{Pattern: domain.Rest, Site: "east", Generation: g}
 		return func(b *testbed) { b.facts.Domains = domain.State{Site: "east", Rows: []domain.Row{row}}.Index() }
 	}
 	allReported := func(b *testbed) { b.facts.DataLoss.AllTenants = false }
@@ -117,7 +117,7 @@ func TestVacate_KeepsAScopeClosedThatARestoredSiteMayOwn(t *testing.T) {
 	} {
 		b := setup(t)
 		b.facts.DataLoss = tc.loss
-		b.facts.Domains = domain.State{Site: "west", Rows: []domain.Row{{Claim: domain.Claim{Pattern: domain.Rest, Site: "east", Generation: generation}}}}.Index()
+		b.facts.Domains = domain.State{Site: "west", Rows: []domain.Row{{Pattern: domain.Rest, Site: "east", Generation: generation}}}.Index()
 		b.c.Scope.Epoch = tc.grantedIn<<epoch.CounterBits + 1
 		b.c.Scope.State = lease.Blocked
 		b.c.Scope.Forgotten = true

@@ -61,7 +61,7 @@ func TestALeaseThatMustEndCannotBeReclaimed(t *testing.T) {
 		"it is to reconcile":             func(b *testbed, _ epoch.Epoch) { b.c.Leases[0].Purpose = lease.Reconcile; b.loseData(true) },
 		"the authority has become a site": func(b *testbed, _ epoch.Epoch) {
 			b.loseData(true)
-			b.facts.Domains = domain.State{Site: "east", Rows: []domain.Row{{Claim: domain.Claim{Pattern: "*", Site: "east"}}}}.Index()
+			b.facts.Domains = domain.State{Site: "east", Rows: []domain.Row{{Pattern: "*", Site: "east"}}}.Index()
 		},
 		"a quarantine": func(b *testbed, _ epoch.Epoch) {
 			b.loseData(true)

@@ -99,7 +99,7 @@ func TestI5_Survivors_AResetBesideThemOpensNothing(t *testing.T) {
 	cleaning := b.acquireToClean("b", "L2").Epoch
 	b.claimLease("b", "L2", cleaning)
 	b.reportSurvivors("a", e)
-	b.applyChange(lease.Cleaned(b.facts, b.policy, b.c, lease.CleanedRequest{ReleaseRequest: lease.ReleaseRequest{Ref: b.leaseRef("b", "L2", cleaning), Why: lease.Released}}))
+	b.applyChange(lease.Cleaned(b.facts, b.policy, b.c, lease.CleanedRequest{Ref: b.leaseRef("b", "L2", cleaning), Why: lease.Released}))
 	require.Equal(t, lease.Blocked, b.c.Scope.State)
 }
 

@@ -182,8 +182,8 @@ func TestReopenAfterTime_LeavesEveryOtherBlockToACheck(t *testing.T) {
 		"a forgotten grant":      func(b *testbed) { b.c.Scope.Forgotten = true },
 		"a data loss since then": func(b *testbed) { b.facts.DataLoss = &lease.DataLoss{At: start, Generation: 4} },
 		"a restored lease":       func(b *testbed) { b.c.Unsettled[0].Accounted = false },
-		"another site owns it":   func(b *testbed) { takeOver(b, domain.Row{Claim: domain.Claim{Pattern: "*", Site: "west"}}) },
-		"a takeover":             func(b *testbed) { takeOver(b, domain.Row{Claim: domain.Claim{Pattern: "*", Site: "east", Unseen: 4}}) },
+		"another site owns it":   func(b *testbed) { takeOver(b, domain.Row{Pattern: "*", Site: "west"}) },
+		"a takeover":             func(b *testbed) { takeOver(b, domain.Row{Pattern: "*", Site: "east", Unseen: 4}) },
 		"a lease without a report": func(b *testbed) {
 			b.c.Unsettled = append(b.c.Unsettled, lease.Lease{ID: "L0", Epoch: b.c.Scope.Epoch, Unsettled: true})
 		},

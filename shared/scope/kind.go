@@ -1,6 +1,7 @@
 package scope
 
 import (
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -34,12 +35,7 @@ func Kinds() []Kind {
 
 // Valid reports whether k is one of Kinds.
 func (k Kind) Valid() bool {
-	for _, known := range Kinds() {
-		if k == known {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(Kinds(), k)
 }
 
 // Deploys reports whether a job on a scope of this kind changes a live system. `forgeyard run` fences such a job

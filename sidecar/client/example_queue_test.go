@@ -76,8 +76,7 @@ func ExampleMode() {
 	sidecar.Authority.Enqueue(group, "8", lease.ModeCancelPrevious)
 
 	<-hold.Context().Done() // pass this context to all work under the hold
-	var superseded *client.SupersededError
-	if errors.As(context.Cause(hold.Context()), &superseded) {
+	if superseded, ok := errors.AsType[*client.SupersededError](context.Cause(hold.Context())); ok {
 		fmt.Println(superseded)
 	}
 	_, err = hold.Release(context.Background()) // run 8 goes on from here

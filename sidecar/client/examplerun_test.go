@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"log"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,7 +42,7 @@ func (e *example) Name() string              { return "example" }
 
 // close runs the cleanups, the last first.
 func (e *example) close() {
-	for i := len(e.cleanups) - 1; i >= 0; i-- {
-		e.cleanups[i]()
+	for _, v := range slices.Backward(e.cleanups) {
+		v()
 	}
 }

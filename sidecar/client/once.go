@@ -127,7 +127,7 @@ func (c *Client) beginKey(ctx context.Context, key idempotency.Name, request ide
 	})
 	if err != nil {
 		if err = cmp.Or(ctx.Err(), toClientError(err)); !errors.As(err, new(*RefusedError)) {
-			go c.withdrawExecution(&Execution{c: c, Record: idempotency.Record{Name: key, Digest: request, Attempt: attempt}, trace: tracing.Parent(ctx)})
+			go c.withdrawExecution(&Execution{c: c, Name: key, Digest: request, Attempt: attempt, trace: tracing.Parent(ctx)})
 		}
 		return nil, err
 	}

@@ -90,7 +90,7 @@ func (b *bench) over(c *call, id string, why lease.EndReason, held ...lease.Leas
 }
 
 func queueStatus(a node.AcquireCommand, s waitqueue.State) node.QueueStatus {
-	return node.QueueStatus{Place: ownership.Place{Request: a.Request}, State: s}
+	return node.QueueStatus{Request: a.Request, State: s}
 }
 
 // claim answers the next claim.

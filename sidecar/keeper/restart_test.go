@@ -172,8 +172,8 @@ func TestI9_ARequestWhoseAnswerDiedWithTheProcessIsCancelled(t *testing.T) {
 	require.NoError(t, err)
 	mine := b.link.next(acquires).command.Acquire.Request
 	listed := []node.QueueStatus{
-		{Place: ownership.Place{Request: asked.Request}, State: waitqueue.Waiting, Scopes: []scope.Scope{prod(t)}},
-		{Place: ownership.Place{Request: mine}, State: waitqueue.Waiting, Scopes: []scope.Scope{prod(t)}},
+		{Request: asked.Request, State: waitqueue.Waiting, Scopes: []scope.Scope{prod(t)}},
+		{Request: mine, State: waitqueue.Waiting, Scopes: []scope.Scope{prod(t)}},
 	}
 	b.tells(b.link.next(fetches), nil, listed...)
 	cancel := b.link.next(cancels)

@@ -213,10 +213,10 @@ func prod(t *testing.T) scope.Scope {
 
 func (b *bench) request() node.Request {
 	return node.Request{
-		ScopeRequest: node.ScopeRequest{Scope: prod(b.t)},
-		Holder:       lease.Holder{Kind: lease.HolderController, ID: "deployer"},
-		UID:          1000,
-		Binding:      node.Binding{Stream: true},
+		Scope:   prod(b.t),
+		Holder:  lease.Holder{Kind: lease.HolderController, ID: "deployer"},
+		UID:     1000,
+		Binding: node.Binding{Stream: true},
 	}
 }
 

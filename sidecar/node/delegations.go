@@ -98,7 +98,7 @@ func (n *delegations) requestWithRelease(h *hold) lease.DelegationRequest {
 
 // newRequest asks for twice as many uses as the delegation before had.
 func (n *delegations) newRequest(s scope.Scope, used int) lease.DelegationRequest {
-	d := &delegation{LeaseRef: LeaseRef{Scope: s, Lease: n.newID()}}
+	d := &delegation{Scope: s, Lease: n.newID()}
 	n.addDelegation(d)
 	return lease.DelegationRequest{LeaseID: d.Lease, Uses: min(max(2*used, minDelegatedUses), lease.MaxDelegatedUses)}
 }
@@ -149,7 +149,7 @@ func (n *delegations) acceptDelegation(d *delegation, a *lease.Answer) {
 
 // returnDelegation releases an idle delegation. It asks for the next one, unless d is closed.
 func (n *delegations) returnDelegation(d *delegation) {
-	c := ReleaseCommand{LeaseRef: d.LeaseRef, Why: lease.Released, Quiescence: lease.Quiescence{Unknown: d.unknown}}
+	c := ReleaseCommand{LeaseRef: d.LeaseRef, Why: lease.Released, Unknown: d.unknown}
 	d.state = returned
 	if !d.closed {
 		c.Delegation = n.newRequest(d.Scope, int(d.next-d.first))

@@ -24,12 +24,12 @@ func setupRestartedWaiter(t *testing.T) restartedWaiter {
 	require.NoError(t, err)
 	w := restartedWaiter{testBed: setup(t)}
 	w.again = node.Request{
-		ScopeRequest: node.ScopeRequest{Scope: prod},
-		Holder:       lease.Holder{Kind: lease.HolderRun, ID: "deploy"},
-		Wait:         time.Hour,
-		CommandID:    "command",
-		Binding:      node.Binding{Stream: true},
-		BasicOptions: node.BasicOptions{Lineage: "build-7"},
+		Scope:     prod,
+		Holder:    lease.Holder{Kind: lease.HolderRun, ID: "deploy"},
+		Wait:      time.Hour,
+		CommandID: "command",
+		Binding:   node.Binding{Stream: true},
+		Lineage:   "build-7",
 	}
 	w.sendAgain()
 	m := w.takeMessage(isAcquire)

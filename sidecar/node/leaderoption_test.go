@@ -17,7 +17,7 @@ func TestAcquire_SendsTheOptionLeaderOnlyForAController(t *testing.T) {
 			b := setup(t)
 			s, err := scope.Parse("acme/custom:shop")
 			require.NoError(t, err)
-			r := node.Request{ScopeRequest: node.ScopeRequest{Scope: s}, IsController: isController}
+			r := node.Request{Scope: s, IsController: isController}
 			r.Options.Leader = !isController
 			b.applyEvent(node.Start{Keys: []ownership.Key{ownership.NewKey()}, Request: r})
 			require.Equal(t, isController, b.takeMessage(isAcquire).Command.Acquire.Options.Leader)

@@ -49,7 +49,7 @@ func calledBy(pids ...int) requestOption {
 
 // startWith requests prod for a stream, and waits for an hour.
 func (b *testBed) startWith(options ...requestOption) ownership.Key {
-	r := node.Request{ScopeRequest: node.ScopeRequest{Scope: environmentScope("prod")}, Wait: time.Hour, Binding: node.Binding{Stream: true}}
+	r := node.Request{Scope: environmentScope("prod"), Wait: time.Hour, Binding: node.Binding{Stream: true}}
 	for _, c := range options {
 		c(&r)
 	}
@@ -195,7 +195,7 @@ func TestFC33_AJobWithTheSameLineageWaitsInTheQueue(t *testing.T) {
 				Version:   b.version,
 				Remaining: b.cfg.Budget.TTL,
 				Leases:    []node.SetLease{{Lease: l, OwnRemaining: -1}},
-				Waiting:   []node.QueueStatus{{Place: ownership.Place{Request: m.Command.Acquire.Request, Parked: text}, State: waitqueue.Waiting}},
+				Waiting:   []node.QueueStatus{{Request: m.Command.Acquire.Request, Parked: text, State: waitqueue.Waiting}},
 			},
 		})
 	}
@@ -342,7 +342,7 @@ func TestCheck_LeavesOutTheScopesThatItsJobWouldShare(t *testing.T) {
 	} {
 		b := setup(t)
 		outer, _ := b.acquireWith(withLineage("p"), withScope("db"), calledBy(10), func(r *node.Request) { r.Purpose = lease.Work })
-		job := &node.Request{ScopeRequest: node.ScopeRequest{Scope: environmentScope("db")}, More: []node.ScopeRequest{{Scope: environmentScope("prod")}}}
+		job := &node.Request{Scope: environmentScope("db"), More: []node.ScopeRequest{{Scope: environmentScope("prod")}}}
 		job.Lineage = "p"
 		if c.hasKey {
 			job.Parent = outer

@@ -163,7 +163,7 @@ func TestI8_ARepeatDoesNotOwnAPartOfItsRequest(t *testing.T) {
 	b := setup(t)
 	one, _ := scope.Parse("acme/environment:one")
 	two, _ := scope.Parse("acme/environment:two")
-	r := node.Request{ScopeRequest: node.ScopeRequest{Scope: one}, More: []node.ScopeRequest{{Scope: two}}, CommandID: "command"}
+	r := node.Request{Scope: one, More: []node.ScopeRequest{{Scope: two}}, CommandID: "command"}
 	b.applyEvent(node.Start{Request: r, Keys: []ownership.Key{{1}, {2}}})
 	granted := b.newGrant()
 	granted.Answer.More = []lease.Lease{{ID: granted.To.Command.Acquire.LeaseRequests[1].Lease, Scope: two}}
@@ -214,7 +214,7 @@ func TestWaitTimeout_NamesTheResetAndNotTheFormerHolder(t *testing.T) {
 		},
 	})
 	b.deliverPosition(node.QueueStatus{
-		Place: ownership.Place{Request: id, Parked: cleaning, ParkedFor: lease.ScopeCleaning},
+		Request: id, Parked: cleaning, ParkedFor: lease.ScopeCleaning,
 		State: waitqueue.Waiting,
 	})
 

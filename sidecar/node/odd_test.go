@@ -218,8 +218,8 @@ func (f *fuzzer) drawSet(fetch *node.Fetch) node.Set {
 	}
 	for _, id := range fetch.Requests {
 		set.Waiting = append(set.Waiting, node.QueueStatus{
-			Place: ownership.Place{Request: pickMostly(f, id, "stray")},
-			State: pickOne(f, waitqueue.Waiting, waitqueue.Granted, waitqueue.Left),
+			Request: pickMostly(f, id, "stray"),
+			State:   pickOne(f, waitqueue.Waiting, waitqueue.Granted, waitqueue.Left),
 		})
 	}
 	return set

@@ -16,9 +16,9 @@ func TestRemoteWork_EndsAllHoldsOfItsRequestWithOne(t *testing.T) {
 	b := setup(t)
 	first, second := ownership.Key{1}, ownership.Key{2}
 	request := node.Request{
-		ScopeRequest: node.ScopeRequest{Scope: environmentScope("one")},
-		More:         []node.ScopeRequest{{Scope: environmentScope("two")}},
-		Binding:      node.Binding{Stream: true, Work: "deploy", Remote: true},
+		Scope:   environmentScope("one"),
+		More:    []node.ScopeRequest{{Scope: environmentScope("two")}},
+		Binding: node.Binding{Stream: true, Work: "deploy", Remote: true},
 	}
 	b.applyEvent(node.Start{Request: request, Keys: []ownership.Key{first, second}})
 	granted := b.newGrant()

@@ -79,7 +79,7 @@ func TestARequestThatWaitsForAHandoverSaysSoToItsEnd(t *testing.T) {
 			Place:  ownership.Place{Request: id, Parked: handedOver, ParkedFor: lease.Handover},
 		},
 	})
-	b.deliverPosition(node.QueueStatus{Place: ownership.Place{Request: id}, State: waitqueue.Waiting})
+	b.deliverPosition(node.QueueStatus{Request: id, State: waitqueue.Waiting})
 	require.Equal(t, ownership.Waiting, b.currentTerm(key).State)
 	require.Equal(t, handedOver, b.currentTerm(key).Place.Parked, "a set knows nothing of domains")
 

@@ -12,7 +12,7 @@ import (
 // After a failover a set can list either, while the response to the conversion is missing.
 func TestAUseMatchesItsDelegationAndItsOwnLease(t *testing.T) {
 	h := &hold{term: ownership.Term{State: ownership.Owned, Lease: "use", Epoch: 3}}
-	h.lease, h.delegation = "use", &delegation{LeaseRef: LeaseRef{Lease: "delegation", Epoch: 18}, state: converting}
+	h.lease, h.delegation = "use", &delegation{Lease: "delegation", Epoch: 18, state: converting}
 	h.stage = settling
 
 	require.True(t, h.matchesEpoch(&lease.Lease{ID: "delegation", Epoch: 18}))

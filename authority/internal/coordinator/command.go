@@ -81,7 +81,7 @@ func RefuseCommand(err error) (lease.Answer, bool, error) {
 // IdentifyCommand returns the command for what the caller sent, without its action.
 func (c *Core) IdentifyCommand(principal, id string, sum Digests) (decide.Command, error) {
 	cmd := decide.Command{
-		Command:           store.Command{ID: id, Principal: principal, Digest: sum.current},
+		ID: id, Principal: principal, Digest: sum.current,
 		FormerDigest:      sum.former,
 		SessionlessDigest: sum.sessionless,
 	}

@@ -18,7 +18,7 @@ func TestFC51_WhoseReportIsWaitedFor(t *testing.T) {
 	cut := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 	r := lease.Record{Scope: prod, State: lease.Blocked, Forgotten: true, ForgottenAt: cut}
 	node := func(name string, expires, reported time.Duration) Reporter {
-		w := Reporter{Session: lease.Session{Node: name, Tenants: []string{"acme"}, ExpiresAt: cut.Add(expires)}}
+		w := Reporter{Node: name, Tenants: []string{"acme"}, ExpiresAt: cut.Add(expires)}
 		if reported != 0 {
 			w.reportedAt = cut.Add(reported)
 		}

@@ -18,6 +18,6 @@ func TestAuditRow_IsNotForcedByARequest(t *testing.T) {
 		auditaction.ForceUnreconciledRequested: false,
 		auditaction.ScopeReopened:              false,
 	} {
-		t.Run(action, func(t *testing.T) { require.Equal(t, want, auditRow{Audit: lease.Audit{Action: action}}.isForced()) })
+		t.Run(action, func(t *testing.T) { require.Equal(t, want, auditRow{Action: action}.isForced()) })
 	}
 }

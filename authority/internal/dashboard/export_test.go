@@ -15,7 +15,7 @@ import (
 
 // loadExport gets an export of two batches. Then the next read returns lastErr.
 func loadExport(t *testing.T, format string, lastErr error) (body string, _ error) {
-	d := &Dashboard{Config: Config{Log: zap.NewNop()}}
+	d := &Dashboard{Log: zap.NewNop()}
 	batches := [][][]any{{{"a", 1}, {"=b", 2}}, {{"c;=1", 3}}}
 	readBatch := func(context.Context) ([][]any, error) {
 		if len(batches) == 0 {

@@ -8,14 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/rules/auditaction"
 )
 
 func TestSelectHomeDecisions_LeavesHalfOfTheRowsToOperators(t *testing.T) {
 	t.Parallel()
-	onNode := []auditRow{{Audit: lease.Audit{Action: "scope-reopened", Actor: "controller:dns on node n1"}}}
-	byOperator := []auditRow{{Audit: lease.Audit{Action: "scope-reopened", Actor: "person:ada"}}}
+	onNode := []auditRow{{Action: "scope-reopened", Actor: "controller:dns on node n1"}}
+	byOperator := []auditRow{{Action: "scope-reopened", Actor: "person:ada"}}
 	rows := func(onNodes, byOperators int) []auditRow {
 		return slices.Concat(slices.Repeat(onNode, onNodes), slices.Repeat(byOperator, byOperators))
 	}
@@ -27,9 +26,9 @@ func TestSelectHomeDecisions_LeavesHalfOfTheRowsToOperators(t *testing.T) {
 
 func TestSelectHomeDecisions_LeavesOutJoinTokens(t *testing.T) {
 	t.Parallel()
-	made := auditRow{Audit: lease.Audit{Action: auditaction.JoinTokenMade}}
-	revoked := auditRow{Audit: lease.Audit{Action: auditaction.JoinTokenRevoked}}
-	reopened := auditRow{Audit: lease.Audit{Action: auditaction.ScopeReopened, Actor: "person:oncall-1"}}
+	made := auditRow{Action: auditaction.JoinTokenMade}
+	revoked := auditRow{Action: auditaction.JoinTokenRevoked}
+	reopened := auditRow{Action: auditaction.ScopeReopened, Actor: "person:oncall-1"}
 	decided := append(slices.Repeat([]auditRow{made, revoked}, homeRows), reopened)
 	require.Equal(t, []auditRow{reopened}, selectHomeDecisions(decided))
 }

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/forgeyard/concurrency/authority/internal/monitor/trends"
 )
 
 func TestTrendsExport_RefusesOnlyCSVThatIsBehind(t *testing.T) {
@@ -27,7 +25,7 @@ func TestTrendsExport_RefusesOnlyCSVThatIsBehind(t *testing.T) {
 			t.Parallel()
 			r := &request{Request: httptest.NewRequest(http.MethodGet, "/trends?as="+tc.format, nil), out: httptest.NewRecorder()}
 			require.NoError(t, r.ParseForm())
-			period := trendPeriod{Report: trends.Report{Until: now, CompleteUntil: now.Add(-tc.behind)}}
+			period := trendPeriod{Until: now, CompleteUntil: now.Add(-tc.behind)}
 			v := period.toExportView(r, newTrendsExport(period))
 			require.Equal(t, tc.isRefused, v.File == nil)
 			require.Equal(t, tc.isRefused, v.Status == http.StatusServiceUnavailable)

@@ -142,7 +142,7 @@ func (q *benchQueue) handOn(b *testing.B) {
 	r, err := q.engine.Do(context.Background(), decide.Command{
 		Command: newCommandID("node-a"),
 		Action: decide.Release(q.scope, lease.ReleaseRequest{
-			Ref: lease.Ref{Session: q.node.session, Nonce: q.node.nonce, Lease: q.lease, Epoch: q.epoch},
+			Session: q.node.session, Nonce: q.node.nonce, Lease: q.lease, Epoch: q.epoch,
 			Why: lease.Released,
 		}),
 	})

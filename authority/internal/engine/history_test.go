@@ -42,12 +42,10 @@ func TestFC98_AnotherIdentityRaisesTheGenerationBeforeAnythingIsDecided(t *testi
 
 	key := idempotency.BeginRequest{
 		Attempt: ulid.Make().String(),
-		Caller: idempotency.Caller{
-			Session: n.session,
-			Nonce:   n.nonce,
-			Name:    idempotency.Name{Tenant: "acme", Operation: "release", Subject: "web", Key: "k"},
-			Digest:  idempotency.Digest{1},
-		},
+		Session: n.session,
+		Nonce:   n.nonce,
+		Name:    idempotency.Name{Tenant: "acme", Operation: "release", Subject: "web", Key: "k"},
+		Digest:  idempotency.Digest{1},
 	}
 	r, err = e.Do(t.Context(), decide.Command{Action: decide.BeginKey(idempotency.DefaultPolicy(), key)})
 	require.NoError(t, err)

@@ -34,7 +34,7 @@ func (r *records) rowForVisit(v store.Visit) nodeRow {
 			return n
 		}
 	}
-	n := nodeRow{Node: store.Node{Name: v.Node, State: store.NodeAdmitted}, key: v.Node}
+	n := nodeRow{Name: v.Node, State: store.NodeAdmitted, key: v.Node}
 	if r.nodes.rows[n.key] != nil {
 		n.key = store.NodeKey(v.Node, v.Tenants)
 	}

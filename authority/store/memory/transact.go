@@ -69,7 +69,7 @@ func (c *call) decideAndCommit(b store.Batch, l store.Loaded, decide func(store.
 	c.saveChanges(changes)
 	for i, result := range changes.Results {
 		cmd := b.Commands[i]
-		c.commands.put(commandRow{Stored: store.Stored{Digest: cmd.Digest, Result: result}, key: commandKey(cmd), at: l.Now})
+		c.commands.put(commandRow{Digest: cmd.Digest, Result: result, key: commandKey(cmd), at: l.Now})
 	}
 	return nil
 }

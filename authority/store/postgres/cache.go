@@ -81,20 +81,18 @@ func (m *recordCache) lookupSnapshot(b store.Batch) (s snapshot, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s = snapshot{
-		states:  make(map[scope.ID]*scopeState, len(b.Scopes)),
-		tenants: store.TenantsOf(b.Scopes),
-		Loaded: store.Loaded{
-			Now:         b.Earliest.Truncate(time.Microsecond),
-			Generation:  m.generation,
-			Domains:     m.domains,
-			Identity:    m.identity,
-			Switchover:  m.switchover,
-			IsFromCache: true,
-			ClockSteps:  m.clockSteps,
-			Scopes:      make(map[scope.ID]lease.Record, len(b.Scopes)),
-			Leases:      map[scope.ID][]lease.Lease{},
-			Sessions:    map[string]lease.Session{},
-		},
+		states:      make(map[scope.ID]*scopeState, len(b.Scopes)),
+		tenants:     store.TenantsOf(b.Scopes),
+		Now:         b.Earliest.Truncate(time.Microsecond),
+		Generation:  m.generation,
+		Domains:     m.domains,
+		Identity:    m.identity,
+		Switchover:  m.switchover,
+		IsFromCache: true,
+		ClockSteps:  m.clockSteps,
+		Scopes:      make(map[scope.ID]lease.Record, len(b.Scopes)),
+		Leases:      map[scope.ID][]lease.Lease{},
+		Sessions:    map[string]lease.Session{},
 	}
 	if !s.Now.After(m.now) { // requests are served in the order of their times
 		s.Now = m.now.Add(time.Microsecond)

@@ -107,7 +107,7 @@ func testKeyRoundTrip(t *testing.T, b *Bench) {
 		BegunAt:    at,
 		EndedAt:    at.Add(time.Second),
 		KeepUntil:  at.Add(time.Hour),
-		Late:       &idempotency.Late{Outcome: idempotency.Outcome{State: idempotency.Succeeded, Ref: "r"}, At: at},
+		Late:       &idempotency.Late{State: idempotency.Succeeded, Ref: "r", At: at},
 		Resolution: &idempotency.Resolution{By: "person:ann", Seen: "x", At: at, Rerun: true},
 	}
 	write := func(r idempotency.Record) {

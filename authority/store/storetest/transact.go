@@ -242,7 +242,7 @@ func testSeveralGrantsInOneBatch(t *testing.T, b *Bench) {
 			all.Scope, all.Sessions = ch.Scope, ch.Sessions
 			granted := *a.Lease
 			if i < 2 {
-				ch, a = lease.Release(f, exclusivePolicy(), c, lease.ReleaseRequest{Ref: lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: granted.ID, Epoch: granted.Epoch}, Why: lease.Released})
+				ch, a = lease.Release(f, exclusivePolicy(), c, lease.ReleaseRequest{Session: s.ID, Nonce: s.Nonce, Lease: granted.ID, Epoch: granted.Epoch, Why: lease.Released})
 				require.Equal(t, lease.Done, a.Code)
 				c = c.Apply(ch)
 				all.Sessions = ch.Sessions
@@ -430,7 +430,7 @@ func (b *Bench) releaseAndKeep(t *testing.T, held lease.Lease, s lease.Session, 
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{held.Scope}, Sessions: []string{s.ID}}, func(l store.Loaded) (store.Changes, error) {
 		c := leaseCaseOf(l, held.Scope)
 		ch, a := lease.Release(leaseFacts(l), exclusivePolicy(), c, lease.ReleaseRequest{
-			Ref: lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: held.ID, Epoch: held.Epoch},
+			Session: s.ID, Nonce: s.Nonce, Lease: held.ID, Epoch: held.Epoch,
 			Why: lease.Released,
 		})
 		ch, _ = lease.Keep(leaseFacts(l), exclusivePolicy(), c, ch, a, lease.KeepRequest{LeaseID: b.nextID("L"), For: d})

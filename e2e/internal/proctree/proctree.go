@@ -16,7 +16,7 @@ import (
 func ListChildren(pid int) (children []int) {
 	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is valid
 	for _, file := range files {
-		for _, word := range strings.Fields(poll.ReadText(file)) {
+		for word := range strings.FieldsSeq(poll.ReadText(file)) {
 			child, _ := strconv.Atoi(word) // the kernel has written it
 			children = append(children, child)
 		}

@@ -30,7 +30,7 @@ func Mount(backing, at string) (*Disk, error) {
 	d := &Disk{changed: make(chan struct{})}
 	root := &node{disk: d, LoopbackNode: &fs.LoopbackNode{RootData: &fs.LoopbackRoot{Path: backing, Dev: uint64(stat.Dev)}}}
 	root.RootData.RootNode = root
-	server, err := fs.Mount(at, root, &fs.Options{MountOptions: fuse.MountOptions{DirectMount: true, AllowOther: true, Name: "slowdisk"}})
+	server, err := fs.Mount(at, root, &fs.Options{DirectMount: true, AllowOther: true, Name: "slowdisk"})
 	if err != nil {
 		return nil, fmt.Errorf("mount slow disk: %w", err)
 	}

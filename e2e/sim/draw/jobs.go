@@ -42,18 +42,16 @@ func (a *generator) drawJobs() {
 
 func (a *generator) plainJob(at time.Duration, scope string) job {
 	return job{
-		at: at,
-		Run: story.Run{
-			Job:     "j" + strconv.Itoa(len(a.jobs)+1),
-			On:      oneOf(a, a.nodes...).Name,
-			Scopes:  []string{scope},
-			Wait:    time.Hour,
-			Patient: !a.OneIn(5),
-			Command: a.OneIn(3),
-			Calls:   2 + drawValueOrZero(a, 3, 1),
-			Each:    a.UpTo(3 * time.Second),
-			Rest:    drawValueOrZero(a, 2, a.UpTo(time.Second)),
-		},
+		at:      at,
+		Job:     "j" + strconv.Itoa(len(a.jobs)+1),
+		On:      oneOf(a, a.nodes...).Name,
+		Scopes:  []string{scope},
+		Wait:    time.Hour,
+		Patient: !a.OneIn(5),
+		Command: a.OneIn(3),
+		Calls:   2 + drawValueOrZero(a, 3, 1),
+		Each:    a.UpTo(3 * time.Second),
+		Rest:    drawValueOrZero(a, 2, a.UpTo(time.Second)),
 	}
 }
 

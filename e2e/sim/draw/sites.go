@@ -380,6 +380,6 @@ func NodeFaults() []story.Verb {
 }
 
 func (a *siteGenerator) nodeFault(at time.Duration) {
-	on := job{Run: story.Run{On: oneOf(a.generator, a.nodes...).Name}}
+	on := job{On: oneOf(a.generator, a.nodes...).Name}
 	a.addLine(at, a.drawFault(oneOf(a.generator, NodeFaults()...), target{job: on}))
 }

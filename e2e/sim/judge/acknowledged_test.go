@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
@@ -35,7 +34,7 @@ func listFacts() map[string]fact {
 	succeed := func(b fixture) {
 		b.grantLease("first", 1, 0).AcknowledgeSuccess(42)
 		l := []lease.Lease{{ID: "first", Scope: b.scope, Epoch: 1, Slots: []int{0}, State: lease.Ended, EndReason: lease.Released}}
-		b.Committed(memory.Commit{Changes: store.Changes{Leases: l}, Ended: l})
+		b.Committed(memory.Commit{Leases: l, Ended: l})
 	}
 	grant := func(b fixture) { b.grantLease("second", 2, 0) }
 	return map[string]fact{

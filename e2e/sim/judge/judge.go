@@ -144,10 +144,10 @@ type ledger struct {
 // New returns a judge that writes to verdict.
 func New(verdict *Verdict, notes *agenda.Notes, policy func(scope.Scope) lease.Policy) *Judge {
 	return &Judge{
-		Verdict:   verdict,
-		notes:     notes,
-		policy:    policy,
-		losses:    losses{takenOverAt: map[string]time.Duration{}, restrictions: newRestrictions()},
+		Verdict:     verdict,
+		notes:       notes,
+		policy:      policy,
+		takenOverAt: map[string]time.Duration{}, restrictions: newRestrictions(),
 		Clock:     func() time.Time { return agenda.Date(notes.Agenda.Now()) },
 		grants:    map[grantKey]*Grant{},
 		uses:      map[grantKey]*Grant{},

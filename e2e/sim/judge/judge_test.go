@@ -5,7 +5,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
@@ -27,14 +26,14 @@ func newNotes() *agenda.Notes {
 
 func (b fixture) grantLease(id string, e epoch.Epoch, slot int) *judge.Grant {
 	l := []lease.Lease{{ID: id, Scope: b.scope, Epoch: e, Slots: []int{slot}, Purpose: lease.Work, State: lease.Granted}}
-	b.Committed(memory.Commit{Changes: store.Changes{Leases: l}, Granted: l})
+	b.Committed(memory.Commit{Leases: l, Granted: l})
 	return b.Grant(id, e)
 }
 
 // replaceLease ends the first lease, and grants a second one.
 func (b fixture) replaceLease(e epoch.Epoch) {
 	l := []lease.Lease{{ID: "first", Scope: b.scope, Epoch: 1, Slots: []int{0}, State: lease.Ended}}
-	b.Committed(memory.Commit{Changes: store.Changes{Leases: l}, Ended: l})
+	b.Committed(memory.Commit{Leases: l, Ended: l})
 	b.grantLease("second", e, 0)
 }
 

@@ -125,8 +125,8 @@ func (tm *team) runDay(settings daySettings, plan *faultPlan) dayHistory {
 
 // collectHistory must not be called while a job runs.
 func (l *dayLoad) collectHistory() dayHistory {
-	h := dayHistory{results: map[string]dayResult{}}
-	h.records = l.team.web.listRecords()
+	h := dayHistory{results: map[string]dayResult{},
+		records: l.team.web.listRecords()}
 	for _, r := range l.results {
 		h.addResult(r)
 	}

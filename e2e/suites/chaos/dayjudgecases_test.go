@@ -87,8 +87,8 @@ func TestDayJudge_CountsOnlyPromptDeploymentsDuringTheKeep(t *testing.T) {
 	t.Parallel()
 	h := sketchDay()
 	for _, end := range []int{12, 45, 200} {
-		r := dayResult{plan: dayJob{role: plainDeployment, services: []string{formatService(1)}}}
-		r.jobResult = jobResult{jobSpec: jobSpec{name: fmt.Sprint(end)}, asked: atSecond(10), ended: atSecond(end)}
+		r := dayResult{plan: dayJob{role: plainDeployment, services: []string{formatService(1)}},
+			name: fmt.Sprint(end), asked: atSecond(10), ended: atSecond(end)}
 		h.addResult(r)
 	}
 	asked, succeeded := h.countDeploymentsDuring(longKeep{atSecond(0), atSecond(100)}, 30*time.Second)

@@ -47,7 +47,7 @@ func TestScriptJudge_FindsLostRecords(t *testing.T) {
 		"one twice":                {numbers: []int{1, 2, 2, 3}, isLost: true},
 		"one in place of another":  {numbers: []int{1, 1, 3}, isLost: true},
 	} {
-		h := scriptHistory{jobs: []jobResult{{jobSpec: jobSpec{name: "a", records: 3}, exitCode: c.exitCode}}}
+		h := scriptHistory{jobs: []jobResult{{name: "a", records: 3, exitCode: c.exitCode}}}
 		for _, number := range c.numbers {
 			h.records = append(h.records, record{job: "a", number: number})
 		}

@@ -9,7 +9,7 @@ import (
 func TestClientsOfGitHubWorkAndAreFenced(t *testing.T) { tryAll(t, githubClients()) }
 
 func githubClients() []client {
-	mock := server{program: program{name: "a mock of GitHub"}, profile: "github", start: startGitHubMock}
+	mock := server{name: "a mock of GitHub", profile: "github", start: startGitHubMock}
 	return []client{{
 		program: program{"gh", []string{"gh"}, "gh --version"}, server: mock, way: ownSocket,
 		// gh sends every request to the socket. For the host github.localhost it uses the paths of github.com.

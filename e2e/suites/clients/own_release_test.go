@@ -90,7 +90,7 @@ func (p *project) requireReleased(version string) {
 	p.t.Helper()
 	p.runShell(fmt.Sprintf(`test "$(git -C ../shop.git rev-parse %[1]s)" = "$(git rev-parse %[1]s)"
 		rm -rf ../got; aws s3 cp --quiet --recursive s3://releases/%[1]s ../got; diff -r dist/ ../got`, version))
-	for _, file := range strings.Fields(p.runShell("ls dist/forgeyard-image*.tar")) {
+	for file := range strings.FieldsSeq(p.runShell("ls dist/forgeyard-image*.tar")) {
 		image, err := tarball.ImageFromPath(filepath.Join(p.work, file), nil)
 		require.NoError(p.t, err)
 		config, err := image.ConfigFile()

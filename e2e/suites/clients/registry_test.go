@@ -22,7 +22,7 @@ func TestClientsOfRegistriesWorkAndAreFenced(t *testing.T) { tryAll(t, registryC
 
 func registryClients() []client {
 	inMemory := server{
-		program: program{name: "go-containerregistry"},
+		name:    "go-containerregistry",
 		profile: "oci",
 		start:   withImage(func(*site) http.Handler { return registry.New(registry.Logger(log.New(io.Discard, "", 0))) }),
 	}
@@ -31,7 +31,7 @@ func registryClients() []client {
 		profile: "oci",
 		start:   withImage(startDistribution),
 	}
-	zot := server{program: program{name: "zot", needs: []string{"zot"}}, profile: "oci", start: withImage(startZot)}
+	zot := server{name: "zot", needs: []string{"zot"}, profile: "oci", start: withImage(startZot)}
 	atNight := craneClient(zot)
 	atNight.nightly = true
 	return []client{craneClient(inMemory), atNight, skopeoClient(distribution)}

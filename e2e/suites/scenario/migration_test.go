@@ -38,8 +38,7 @@ func runMigrations(url string) error {
 		return err
 	}
 	_, err = up.Up(context.Background())
-	var refused *pgconn.PgError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return fmt.Errorf("SQLSTATE %s: %w", refused.Code, err)
 	}
 	return err

@@ -218,7 +218,7 @@ func TestEveryRouteAnswersAsOpenAPISays(t *testing.T) {
 		api.mustCall(decision, fields{"node": "node-a", "reason": "tried"})
 	}
 	_, decided := q.b.runForgeyard(node, "concurrency", "audit", "--people")
-	for _, action := range strings.Fields(`priority-changed units-made units-prolonged units-released join-token-made join-token-revoked ordinal-lowered
+	for action := range strings.FieldsSeq(`priority-changed units-made units-prolonged units-released join-token-made join-token-revoked ordinal-lowered
 		idempotency-resolved reconcile-claimed effect-resolved scope-reopened force-released node-revoked node-admitted node-removed`) {
 		require.Contains(t, decided, " "+action+" ", "each decision has a line in the audit log")
 	}

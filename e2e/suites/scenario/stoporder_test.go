@@ -46,7 +46,7 @@ func (b *builds) readDeployed() []int {
 	text, err := os.ReadFile(b.deployed)
 	require.NoError(b.t, err)
 	var numbers []int
-	for _, line := range strings.Fields(string(text)) {
+	for line := range strings.FieldsSeq(string(text)) {
 		number, err := strconv.Atoi(line)
 		require.NoError(b.t, err)
 		numbers = append(numbers, number)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -162,10 +163,8 @@ func (j *job) waitForStatus(wanted func(status int) bool) bool {
 		news := j.answers[next:]
 		next = len(j.answers)
 		j.mu.Unlock()
-		for _, status := range news {
-			if wanted(status) {
-				return true
-			}
+		if slices.ContainsFunc(news, wanted) {
+			return true
 		}
 		select {
 		case <-j.gone:

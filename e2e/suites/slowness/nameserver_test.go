@@ -100,7 +100,7 @@ func (s *nameServer) chooseDelay(host string, isFirst bool) time.Duration {
 
 func buildResponse(query dnsmessage.Message, host string) ([]byte, error) {
 	response := dnsmessage.Message{
-		Header:    dnsmessage.Header{ID: query.ID, Response: true, Authoritative: true, RecursionAvailable: true},
+		ID: query.ID, Response: true, Authoritative: true, RecursionAvailable: true,
 		Questions: query.Questions,
 	}
 	question := query.Questions[0]

@@ -65,7 +65,7 @@ func testEveryPairOfVersionsTellsTheWholeStory(t *testing.T, from release) {
 					t.Run(sidecar.name+" sidecar, "+command.name+" command", func(t *testing.T) {
 						t.Parallel()
 						p := &pair{
-							user:     user{t: t, command: command, authority: a},
+							t: t, command: command, authority: a,
 							provider: provider.New(),
 							sidecar:  sidecar,
 							nodes:    sidecar.newStack(t, dir, a),
@@ -177,7 +177,7 @@ func (p *pair) releasesByForce(node *cluster.Sidecar) {
 	p.startJob(node, scope, "true").requireExit(118)
 	p.mustRun("concurrency", "reconcile", scope, "--reason", "to look")
 	resolve := []string{"concurrency", "resolve", scope, "--reopen", "the plan is there"}
-	for _, line := range strings.Split(p.mustRun("concurrency", "evidence", scope), "\n") {
+	for line := range strings.SplitSeq(p.mustRun("concurrency", "evidence", scope), "\n") {
 		if id, rest, _ := strings.Cut(line, " "); len(id) == idLength && strings.Contains(rest, " unknown ") {
 			resolve = append(resolve, "--effect", id, "--outcome", "succeeded", "--seen", "the plan is there")
 		}

@@ -27,7 +27,7 @@ func TestReopen_WorksInEveryMixOfVersions(t *testing.T) {
 					srv := httptest.NewServer(provider.New())
 					t.Cleanup(srv.Close)
 					p := &pair{
-						user:  user{t: t, command: command, authority: a},
+						t: t, command: command, authority: a,
 						url:   srv.URL,
 						nodes: sidecar.newStack(t, dir, a),
 						name:  sidecar.name + "-" + command.name,

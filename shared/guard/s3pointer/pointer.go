@@ -193,9 +193,7 @@ func (p Pointer) sendRequest(ctx context.Context, method string, header http.Hea
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", method, p.URL, err)
 	}
-	for name, value := range header {
-		r.Header[name] = value
-	}
+	maps.Copy(r.Header, header)
 	resp, err := p.Do(r)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", method, p.URL, err)

@@ -64,7 +64,7 @@ func (g Grant) toClaims() claims {
 		Epoch:  g.Epoch.String(),
 		Lease:  g.Lease,
 		Node:   g.Node,
-		Claims: jwt.Claims{Issuer: g.Authority, Expiry: jwt.NewNumericDate(g.Expires)},
+		Issuer: g.Authority, Expiry: jwt.NewNumericDate(g.Expires),
 	}
 }
 

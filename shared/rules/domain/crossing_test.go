@@ -24,7 +24,7 @@ func TestS6_ASiteWithoutAPartForgetsWhatItAskedWhenItAnswers(t *testing.T) {
 		Founder: "east",
 		Answers: true,
 		Domains: []domain.Entry{
-			{Claim: domain.Claim{Pattern: domain.Rest, Site: "north", Standby: "east", Generation: 7}, Nonce: "asked"},
+			{Pattern: domain.Rest, Site: "north", Standby: "east", Generation: 7, Nonce: "asked"},
 		},
 	}
 	require.True(t, north.Gains("east", late.Domains[0]))

@@ -45,9 +45,9 @@ func FuzzParsePattern(f *testing.F) {
 func TestS1_TheIndexFindsTheLongestPatternThatMatches(t *testing.T) {
 	name := rapid.StringMatching(`acme/custom:[ab]{1,3}`)
 	rapid.Check(t, func(t *rapid.T) {
-		s := domain.State{Site: "east", Rows: []domain.Row{{Claim: domain.Claim{Pattern: domain.Rest}}}}
+		s := domain.State{Site: "east", Rows: []domain.Row{{Pattern: domain.Rest}}}
 		for _, text := range rapid.SliceOfDistinct(rapid.StringMatching(`acme/(custom:[ab]{0,2})?\*|acme/custom:[ab]{1,3}`), rapid.ID).Draw(t, "patterns") {
-			s.Rows = append(s.Rows, domain.Row{Claim: domain.Claim{Pattern: domain.Pattern(text)}})
+			s.Rows = append(s.Rows, domain.Row{Pattern: domain.Pattern(text)})
 		}
 		slices.SortFunc(s.Rows, func(a, b domain.Row) int { return cmp.Compare(a.Pattern, b.Pattern) })
 		text, want := name.Draw(t, "scope"), domain.Rest

@@ -59,7 +59,7 @@ func (s State) AddSite(f Facts, m Meeting) (Change, error) {
 		e.Founder = m.Own
 		e.Generation = f.Generation
 		e.DataLossAt = f.DataLossAt
-		e.putRowWithNewNonce(Row{Claim: Claim{Pattern: Rest, Site: m.Own, Generation: g}})
+		e.putRowWithNewNonce(Row{Pattern: Rest, Site: m.Own, Generation: g})
 	}
 	if err := e.addOrUpdatePeer(m); err != nil {
 		return Change{}, err

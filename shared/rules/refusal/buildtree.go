@@ -106,7 +106,7 @@ func (d *pictureBuilder) listHolders(s scope.Scope, skipsShared bool) ([]candida
 			continue
 		}
 		own := lease.PartOf(d.root.Lineage, l.Lineage) // an heir waits for its own operation on purpose
-		c := candidate{Blocker: Blocker{Scope: s, Relation: Holds, Job: HolderOf(l), Cycle: own && !d.root.Heir}}
+		c := candidate{Scope: s, Relation: Holds, Job: HolderOf(l), Cycle: own && !d.root.Heir}
 		if l.Lineage != "" && !own {
 			c.waits = d.view.Waiting(l.Lineage)
 		}
@@ -130,8 +130,8 @@ func (d *pictureBuilder) listWaitersAhead(s scope.Scope, w waitqueue.Waiter) ([]
 	var out []candidate
 	for _, other := range before[:min(len(before), MostOfScope)] {
 		out = append(out, candidate{
-			Blocker: Blocker{Scope: s, Relation: Ahead, Job: Requester(other), Cycle: other.ID == d.root.ID},
-			waits:   []waitqueue.Waiter{other},
+			Scope: s, Relation: Ahead, Job: Requester(other), Cycle: other.ID == d.root.ID,
+			waits: []waitqueue.Waiter{other},
 		})
 	}
 	return out, max(count, len(before))

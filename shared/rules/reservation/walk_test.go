@@ -65,12 +65,10 @@ func TestEveryHardPromiseIsKept(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		w := &walk{
-			now: at(0),
-			Calendar: reservation.Calendar{
-				Capacity:  rapid.IntRange(1, 3).Draw(t, "capacity"),
-				Overbook:  rapid.IntRange(0, 1).Draw(t, "overbook"),
-				LockDelay: time.Minute,
-			},
+			now:       at(0),
+			Capacity:  rapid.IntRange(1, 3).Draw(t, "capacity"),
+			Overbook:  rapid.IntRange(0, 1).Draw(t, "overbook"),
+			LockDelay: time.Minute,
 		}
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			w.count++

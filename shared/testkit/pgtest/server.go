@@ -278,7 +278,7 @@ func (s *Server) listPIDs() []int {
 		if err != nil {
 			continue // the thread ended
 		}
-		for _, field := range strings.Fields(string(text)) {
+		for field := range strings.FieldsSeq(string(text)) {
 			if child, err := strconv.Atoi(field); err == nil {
 				pids = append(pids, child)
 			}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -237,16 +238,13 @@ func valuesFromFlags(known map[string]reflect.Type, set *pflag.FlagSet) map[stri
 // leafTypesByPath lists the leaves of a configuration struct.
 func leafTypesByPath(t reflect.Type, prefix string) map[string]reflect.Type {
 	out := map[string]reflect.Type{}
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		name := f.Tag.Get(tag)
 		if name == "" || name == "-" {
 			continue
 		}
 		if f.Type.Kind() == reflect.Struct {
-			for p, leaf := range leafTypesByPath(f.Type, prefix+name+".") {
-				out[p] = leaf
-			}
+			maps.Copy(out, leafTypesByPath(f.Type, prefix+name+"."))
 			continue
 		}
 		out[prefix+name] = f.Type

@@ -10,8 +10,8 @@ import (
 // structConfigKeys lists the keys of a struct in the order of its fields.
 func structConfigKeys(t reflect.Type) []string {
 	var out []string
-	for i := range t.NumField() {
-		if name := t.Field(i).Tag.Get(tag); name != "" && name != "-" {
+	for field := range t.Fields() {
+		if name := field.Tag.Get(tag); name != "" && name != "-" {
 			out = append(out, name)
 		}
 	}

@@ -194,8 +194,8 @@ func isTextType(t reflect.Type) bool {
 }
 
 func fieldTypeByKey(t reflect.Type, name string) (reflect.Type, bool) {
-	for i := range t.NumField() {
-		if f := t.Field(i); f.Tag.Get(tag) == name && name != "" && name != "-" {
+	for f := range t.Fields() {
+		if f.Tag.Get(tag) == name && name != "" && name != "-" {
 			return f.Type, true
 		}
 	}

@@ -54,9 +54,9 @@ func ReadPEM(path string) ([]byte, error) {
 	if block, _ := pem.Decode(text); block != nil {
 		return text, nil
 	}
-	if at := bytes.Index(text, []byte("-----BEGIN")); at >= 0 {
+	if before, _, ok := bytes.Cut(text, []byte("-----BEGIN")); ok {
 		return nil, fmt.Errorf("%s: the PEM block in line %d is damaged: it must be a line -----BEGIN, lines of base64, and a line -----END",
-			path, 1+bytes.Count(text[:at], []byte("\n")))
+			path, 1+bytes.Count(before, []byte("\n")))
 	}
 	if bytes.HasPrefix(raw, []byte{0x30}) && !utf8.Valid(raw) { // a sequence of ASN.1
 		return nil, fmt.Errorf("%s: is binary, DER or PKCS #12, and must be PEM: convert it with `openssl x509 -inform der` or `openssl pkcs12`", path)

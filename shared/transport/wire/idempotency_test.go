@@ -29,7 +29,7 @@ func TestAKeyAnswerTravels(t *testing.T) {
 			BegunAt:    at,
 			EndedAt:    at.Add(time.Second),
 			KeepUntil:  at.Add(time.Hour),
-			Late:       &idempotency.Late{Outcome: idempotency.Outcome{State: idempotency.Succeeded, Ref: "late"}, At: at},
+			Late:       &idempotency.Late{State: idempotency.Succeeded, Ref: "late", At: at},
 			Resolution: &idempotency.Resolution{By: "person:ann", Seen: "nothing", At: at, Rerun: true},
 		},
 	}

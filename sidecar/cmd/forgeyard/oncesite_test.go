@@ -36,9 +36,9 @@ func TestOnceExecutesNothingThatItsSiteRefuses(t *testing.T) {
 		code int
 		says string
 	}{
-		{domain.Row{Claim: domain.Claim{Site: "west"}}, cli.ExitRefused, "belongs to site west"},
+		{domain.Row{Site: "west"}, cli.ExitRefused, "belongs to site west"},
 		{domain.Row{Claim: own, Handover: domain.Handover{To: "west"}}, cli.ExitWaitTimeout, "is being handed over to site west"},
-		{domain.Row{Claim: domain.Claim{Site: "east", UnseenKeys: true}}, cli.ExitBlocked, "forgeyard domains open '*' --keys"},
+		{domain.Row{Site: "east", UnseenKeys: true}, cli.ExitBlocked, "forgeyard domains open '*' --keys"},
 		{domain.Row{Claim: own, Pause: domain.Pause{For: time.Minute}}, cli.ExitWaitTimeout, "site-waits: east has taken * over"},
 	} {
 		s.Authority.RejectKeys(siteRejection(t, c.row))

@@ -344,7 +344,7 @@ func childrenOf(t *testing.T, pid int) []int {
 	for _, list := range lists {
 		text, err := os.ReadFile(list)
 		require.NoError(t, err)
-		for _, field := range strings.Fields(string(text)) {
+		for field := range strings.FieldsSeq(string(text)) {
 			child, err := strconv.Atoi(field)
 			require.NoError(t, err)
 			out = append(out, child)

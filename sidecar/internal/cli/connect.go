@@ -32,7 +32,7 @@ func (a *App) AuthorityConn(f func(grpc.ClientConnInterface) error) error {
 	if config == "" {
 		return newNoConfigError(defaultpath.SystemConfig)
 	}
-	at := SiteAddress{Site: operator.Site{File: config}}
+	at := SiteAddress{File: config}
 	if a.chosen != nil {
 		at = SiteAddress{Name: a.Site, Site: *a.chosen}
 	}

@@ -54,8 +54,7 @@ func ExitTable() string {
 }
 
 func CodeOf(err error) int {
-	var exit *ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*ExitError](err); ok {
 		return exit.Code
 	}
 	return cmdline.ExitCode(err)

@@ -86,7 +86,7 @@ func writeScopes(g *show.Grid, list *pb.ListScopesResponse) {
 }
 
 func (h *history) newApp(format string) *App {
-	return &App{Process: Process{Out: &h.out, Err: &h.messages}, Output: format}
+	return &App{Out: &h.out, Err: &h.messages, Output: format}
 }
 
 func (h *history) printScopes(t *testing.T, format string, p Pages) error {

@@ -35,7 +35,7 @@ func TestNoTextOfOthersBeginsALineOfAJob(t *testing.T) {
 	t.Parallel()
 	const reason = "week 52\n::error::stolen"
 	var out bytes.Buffer
-	(&App{Process: Process{Err: &out}}).Say("%s is frozen: %v", "prod", errors.New(reason))
+	(&App{Err: &out}).Say("%s is frozen: %v", "prod", errors.New(reason))
 	require.Equal(t, `forgeyard: prod is frozen: week 52\n::error::stolen`+"\n", out.String())
 
 	require.Equal(t, `frozen: week 52\n::error::stolen`, show.FormatError(&ExitError{Text: "frozen: " + reason}))
@@ -60,7 +60,7 @@ func FuzzJSONAndYAML(f *testing.F) {
 		text = strings.ToValidUTF8(text, "") // a message carries nothing else
 		for format, parse := range map[string]func([]byte, any) error{jsonFormat: json.Unmarshal, yamlFormat: yaml.Unmarshal} {
 			var out bytes.Buffer
-			require.NoError(t, (&App{Process: Process{Out: &out}, Output: format}).Print(&pb.ExplainScopeResponse{Reason: text, Advice: []string{text}}, nil))
+			require.NoError(t, (&App{Out: &out, Output: format}).Print(&pb.ExplainScopeResponse{Reason: text, Advice: []string{text}}, nil))
 			var read struct {
 				Reason string
 				Advice []string

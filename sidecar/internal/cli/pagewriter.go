@@ -80,7 +80,7 @@ func (w *documentWriter[R]) formatPage(page R) (document, error) {
 	last := proto.CloneOf(page)
 	setProtoField(last, "next_page_token", "")
 	var text bytes.Buffer
-	printer := App{Process: Process{Out: &text}, Output: w.app.Output}
+	printer := App{Out: &text, Output: w.app.Output}
 	if err := printer.Print(last, nil); err != nil {
 		return document{}, err
 	}

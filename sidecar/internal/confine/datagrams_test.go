@@ -16,7 +16,7 @@ func TestDatagramQueue_JoinsTheDatagramsOfAFlowOnlyInABacklog(t *testing.T) {
 		q := &datagramQueue{network: &Network{cfg: Config{Clock: clock.System()}}}
 		want := map[flow][][]byte{}
 		for i := range count {
-			d := datagram{flow: flow{from: netip.AddrPortFrom(netip.IPv6Loopback(), uint16(i%2))}, payload: []byte{byte(i / 2)}}
+			d := datagram{from: netip.AddrPortFrom(netip.IPv6Loopback(), uint16(i%2)), payload: []byte{byte(i / 2)}}
 			want[d.flow] = append(want[d.flow], d.payload)
 			q.add(d)
 		}

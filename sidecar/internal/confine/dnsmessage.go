@@ -77,14 +77,13 @@ func (m dnsMessage) isForAddresses() bool {
 
 // buildResponse answers the question of m with those of the addresses that have its type.
 func (m dnsMessage) buildResponse(code dnsmessage.RCode, addresses []netip.Addr) ([]byte, error) {
-	response := dnsmessage.Message{Header: dnsmessage.Header{
+	response := dnsmessage.Message{
 		ID:                 m.header.ID,
 		OpCode:             m.header.OpCode,
 		RCode:              code,
 		Response:           true,
 		RecursionDesired:   m.header.RecursionDesired,
-		RecursionAvailable: true,
-	}}
+		RecursionAvailable: true}
 	if m.question.Name.Length > 0 {
 		response.Questions = []dnsmessage.Question{m.question}
 	}

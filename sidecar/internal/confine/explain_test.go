@@ -49,7 +49,7 @@ func TestExplainUnlisted_IsSilentAboutAPortThatIsClosedOnTheMachineToo(t *testin
 	_, open := listen(t)
 	closed := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.2"), open.Port())
 	for _, to := range []netip.AddrPort{closed, open} {
-		e.explainUnlisted(attempt{flow: flow{to: to}, isOnLoopback: true}, to.String())
+		e.explainUnlisted(attempt{to: to, isOnLoopback: true}, to.String())
 	}
 	require.Len(t, *log, 1)
 	require.Contains(t, (*log)[0], fmt.Sprintf(`url: "connect://%s"`, open))

@@ -203,7 +203,7 @@ func attachFilter(link int, program []bpf.Instruction) error {
 		return err
 	}
 	ingress := netlink.MakeHandle(0xffff, 0)
-	if err := netlink.QdiscAdd(&netlink.Ingress{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: link, Handle: ingress, Parent: netlink.HANDLE_INGRESS}}); err != nil {
+	if err := netlink.QdiscAdd(&netlink.Ingress{LinkIndex: link, Handle: ingress, Parent: netlink.HANDLE_INGRESS}); err != nil {
 		return fmt.Errorf("add a queue for a packet filter: %w", noteModule("sch_ingress", err))
 	}
 	code, _ := binary.Append(nil, binary.NativeEndian, filter) // its fields have fixed sizes

@@ -132,7 +132,7 @@ func parseICMP(p ipPacket, echoRequest, unreachable byte) event {
 	quoted := parseIP(p.payload[icmpHeaderLen:])
 	switch {
 	case p.payload[0] == echoRequest:
-		return event{kind: pingSent, flow: flow{from: netip.AddrPortFrom(p.from, 0), to: netip.AddrPortFrom(p.to, 0)}}
+		return event{kind: pingSent, from: netip.AddrPortFrom(p.from, 0), to: netip.AddrPortFrom(p.to, 0)}
 	case p.payload[0] == unreachable && quoted.isDatagramOfJob():
 		return event{kind: datagramRefused, flow: quoted.flow(), payload: quoted.payload[udpHeaderLen:]}
 	}

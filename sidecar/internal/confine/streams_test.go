@@ -64,7 +64,7 @@ func (f *streamFixture) beginAttempt() (*jobnet.Stream, <-chan struct{}) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		f.askSidecar(attempt{flow: flow{to: testTarget()}, isOnLoopback: true}, func() {})
+		f.askSidecar(attempt{to: testTarget(), isOnLoopback: true}, func() {})
 	}()
 	run := <-f.accepted
 	request, err := run.ReceiveRequest()
@@ -140,7 +140,7 @@ func TestAskSidecar_KeepsAStreamOnlyAfterEnded(t *testing.T) {
 				require.NoError(t, run.Send(jobnet.ConnectResponse{Step: step}))
 			}
 			require.NoError(t, run.CloseWrite())
-			f.askSidecar(attempt{flow: flow{to: testTarget()}, isOnLoopback: true}, func() {})
+			f.askSidecar(attempt{to: testTarget(), isOnLoopback: true}, func() {})
 
 			require.Empty(t, f.sidecar.idle)
 			message, err := run.ReceiveRunMessage()

@@ -112,7 +112,7 @@ func (v *conversion) convertFiles(names []string) (plan.Result, error) {
 	if err != nil {
 		return plan.Result{}, err
 	}
-	p := &plan.Plan{System: v.system, Options: plan.Options{Tenant: v.tenant, Wait: cmp.Or(v.wait.Time, defaultWait), KeepFor: cmp.Or(v.keepFor.Time, defaultKeepFor)}}
+	p := &plan.Plan{System: v.system, Tenant: v.tenant, Wait: cmp.Or(v.wait.Time, defaultWait), KeepFor: cmp.Or(v.keepFor.Time, defaultKeepFor)}
 	if err := v.read(p, skipEmptyFiles(p, files)); err != nil {
 		return plan.Result{}, err
 	}

@@ -24,7 +24,7 @@ var update = flag.Bool("update", false, "write the files that the tests compare 
 // run runs `forgeyard convert` with an output format.
 func run(format string, args ...string) (out, notes string, err error) {
 	var stdout, stderr bytes.Buffer
-	c := Command(&cli.App{Process: cli.Process{Out: &stdout, Err: &stderr}, Output: format})
+	c := Command(&cli.App{Out: &stdout, Err: &stderr, Output: format})
 	c.SilenceUsage, c.SilenceErrors = true, true
 	c.SetArgs(args)
 	err = c.Execute()

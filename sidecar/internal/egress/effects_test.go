@@ -87,7 +87,7 @@ func admit(t *testing.T, g *gate.Gate, key ownership.Key) *egress.Permit {
 
 func newEffects(j *record) egress.Effects {
 	return egress.Effects{
-		Intents: egress.Intents{Node: "n1", Journal: j, Log: zap.NewNop(), TTL: 15 * time.Second},
+		Node: "n1", Journal: j, Log: zap.NewNop(), TTL: 15 * time.Second,
 		Clock:   clock.System(),
 		Keys:    egress.NewKeys(j, clock.System()),
 		Metrics: egress.NewMetrics(prometheus.NewRegistry()),

@@ -55,8 +55,7 @@ func (m Metrics) InitSeriesAtZero() {
 // registerOrReuse returns c, or the collector that is registered in its place.
 func registerOrReuse[C prometheus.Collector](reg prometheus.Registerer, c C) C {
 	err := reg.Register(c)
-	var there prometheus.AlreadyRegisteredError
-	if errors.As(err, &there) {
+	if there, ok := errors.AsType[prometheus.AlreadyRegisteredError](err); ok {
 		return there.ExistingCollector.(C)
 	}
 	if err != nil {

@@ -90,12 +90,12 @@ func (e *election) acquireHold(ctx context.Context, l *leadership, expected *epo
 		return e.newStandbyRefusal("the sidecar is stopping, and a candidate waits for its next process")
 	}
 	granted, err := e.keeper.Acquire(ctx, node.Request{
-		ScopeRequest: node.ScopeRequest{Scope: e.scope, Expected: expected},
+		Scope: e.scope, Expected: expected,
 		Holder:       l.holder(),
 		UID:          l.process.uid,
 		Binding:      l.binding(false),
 		Grace:        true,
-		BasicOptions: node.BasicOptions{Mode: lease.ModeRejectNew},
+		Mode:         lease.ModeRejectNew,
 		IsController: true,
 	})
 	if refused, ok := errors.AsType[*keeper.RefusedError](err); ok {

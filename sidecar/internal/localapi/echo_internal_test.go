@@ -11,7 +11,7 @@ import (
 
 func TestIsEchoOfRelease_OnlyIfTheNoticeHasNoNews(t *testing.T) {
 	t.Parallel()
-	owned := node.Notice{Term: ownership.Term{State: ownership.Owned, Deadline: 10}}
+	owned := node.Notice{State: ownership.Owned, Deadline: 10}
 	echo := owned
 	echo.State, echo.Reason = ownership.Releasing, ownership.ReleasedByCaller
 	conn := withRunningReleases(t.Context())

@@ -25,9 +25,9 @@ func TestCheckSharedRequest_RefusesTheOptionsOfAnOwner(t *testing.T) {
 		"heir":                  func(r *node.Request) { r.Heir = true },
 	} {
 		t.Run(want, func(t *testing.T) {
-			r := node.Request{Purpose: lease.Work, More: make([]node.ScopeRequest, 1)}
-			r.IfKept = true
-			r.Mode = lease.ModeRejectNew
+			r := node.Request{Purpose: lease.Work, More: make([]node.ScopeRequest, 1),
+				IfKept: true,
+				Mode:   lease.ModeRejectNew}
 			r.Options.Shared = true
 			require.NoError(t, checkSharedRequest(r))
 

@@ -39,7 +39,7 @@ func (l *dying) Accept() (net.Conn, error) {
 // has made its fallback.
 func behind(t *testing.T, closes int, http1 bool) (ends, *atomic.Bool) {
 	t.Helper()
-	e, fellBack := ends{service: service{ended: make(chan string, 16)}}, &atomic.Bool{}
+	e, fellBack := ends{ended: make(chan string, 16)}, &atomic.Bool{}
 	lines, calls := newServer(e.service), grpc.NewServer()
 	pb.RegisterHealthServer(calls, e.service)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

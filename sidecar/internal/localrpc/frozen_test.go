@@ -35,7 +35,7 @@ func (r *frozenReader) Read(p []byte) (int, error) {
 // floodFrozenServer lets 1000 calls of 32 KiB give up on a server that does not read.
 func floodFrozenServer(t *testing.T) (ends, *frozenReader) {
 	t.Helper()
-	e := ends{service: service{ended: make(chan string, 4096)}}
+	e := ends{ended: make(chan string, 4096)}
 	frozen := &frozenReader{thawed: make(chan struct{})}
 	connected := make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

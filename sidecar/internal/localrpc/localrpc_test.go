@@ -71,7 +71,7 @@ type ends struct {
 
 func connect(t *testing.T, older bool) ends {
 	t.Helper()
-	e := ends{service: service{ended: make(chan string, 4096)}, conns: make(chan net.Conn, 2)}
+	e := ends{ended: make(chan string, 4096), conns: make(chan net.Conn, 2)}
 	lines, calls := newServer(e.service), grpc.NewServer()
 	pb.RegisterHealthServer(calls, e.service)
 	socket := filepath.Join(t.TempDir(), "s")

@@ -90,7 +90,7 @@ func (a *Attempts) markReported(at *attempt, answer idempotency.Answer) {
 func (a *Attempts) resendLostOutcomes(ctx context.Context) {
 	for _, r := range slices.Backward(a.findLostOutcomes(ctx)) {
 		answer, err := a.cfg.Authority.CompleteKey(ctx, idempotency.CompleteRequest{
-			Caller:  idempotency.Caller{Name: r.Name, Digest: r.Digest},
+			Name: r.Name, Digest: r.Digest,
 			Attempt: r.ID,
 			Outcome: r.Outcome,
 		})

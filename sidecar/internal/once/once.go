@@ -209,16 +209,14 @@ func (a *Attempts) storeNewAttempt(req Request) (*attempt, error) {
 		req.Attempt = clock.ULID(a.cfg.Clock)
 	}
 	at := &attempt{
-		done: make(chan struct{}),
-		Attempt: cache.Attempt{
-			ID:      req.Attempt,
-			Name:    req.Name,
-			Digest:  req.Digest,
-			BootID:  a.cfg.BootID,
-			Lock:    a.cfg.Lock,
-			Binding: req.Binding,
-			HoldKey: req.HoldKey,
-		},
+		done:    make(chan struct{}),
+		ID:      req.Attempt,
+		Name:    req.Name,
+		Digest:  req.Digest,
+		BootID:  a.cfg.BootID,
+		Lock:    a.cfg.Lock,
+		Binding: req.Binding,
+		HoldKey: req.HoldKey,
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

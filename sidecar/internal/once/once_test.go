@@ -240,7 +240,7 @@ func TestWhatNobodyWasToldOfIsTakenBack(t *testing.T) {
 	b.begins("answer", idempotency.Begun)
 
 	require.NoError(t, b.cache.PutAttempt(cache.Attempt{ID: attemptID, Name: name("sidecar"), Digest: digest, BootID: boot}))
-	_, err = b.authority.BeginKey(t.Context(), idempotency.BeginRequest{Caller: idempotency.Caller{Name: name("sidecar"), Digest: digest}, Attempt: attemptID})
+	_, err = b.authority.BeginKey(t.Context(), idempotency.BeginRequest{Name: name("sidecar"), Digest: digest, Attempt: attemptID})
 	require.NoError(t, err)
 	b.restart(boot)
 	b.begins("sidecar", idempotency.Begun)
@@ -267,7 +267,7 @@ func TestWhatNobodyWasToldOfIsTakenBackInTheNextSession(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			require.NoError(t, b.cache.PutAttempt(cache.Attempt{ID: attemptID, Name: name("k"), Digest: digest, BootID: boot, Lock: b.lock}))
-			_, err := b.authority.BeginKey(t.Context(), idempotency.BeginRequest{Caller: idempotency.Caller{Name: name("k"), Digest: digest}, Attempt: attemptID})
+			_, err := b.authority.BeginKey(t.Context(), idempotency.BeginRequest{Name: name("k"), Digest: digest, Attempt: attemptID})
 			require.NoError(t, err)
 			b.stop()
 			b.authority.ChangeNonce()
@@ -359,7 +359,7 @@ func TestReportedOutcomesAreKeptWithinBounds(t *testing.T) {
 	b := setup(t)
 	now := time.Now()
 	for i, age := range []time.Duration{25 * time.Hour, 23 * time.Hour} {
-		require.NoError(t, b.cache.Report(cache.Reported{At: now.Add(-age), Attempt: cache.Attempt{ID: fmt.Sprint(i), Name: name("old"), Digest: digest}}, nil))
+		require.NoError(t, b.cache.Report(cache.Reported{At: now.Add(-age), ID: fmt.Sprint(i), Name: name("old"), Digest: digest}, nil))
 	}
 	kept := func(n int, oldest string) {
 		t.Helper()
@@ -372,7 +372,7 @@ func TestReportedOutcomesAreKeptWithinBounds(t *testing.T) {
 	}
 	kept(2, "1")
 	for i := range 499 {
-		require.NoError(t, b.cache.Report(cache.Reported{At: now.Add(-time.Hour), Attempt: cache.Attempt{ID: fmt.Sprintf("x%03d", i), Name: name("x"), Digest: digest}}, nil))
+		require.NoError(t, b.cache.Report(cache.Reported{At: now.Add(-time.Hour), ID: fmt.Sprintf("x%03d", i), Name: name("x"), Digest: digest}, nil))
 	}
 	kept(500, "x001")
 }

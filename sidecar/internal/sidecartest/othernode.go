@@ -44,8 +44,8 @@ func (s session) send(cmd node.Command) lease.Answer {
 
 // enqueue requests a scope, and does not claim the grant.
 func (s session) enqueue(on scope.Scope, holder lease.Holder, mode lease.Mode) lease.Answer {
-	wanted := []node.LeaseRequest{{ScopeRequest: node.ScopeRequest{Scope: on}, Lease: s.a.replica.NewID()}}
-	return s.send(node.Command{Acquire: &node.AcquireCommand{LeaseRequests: wanted, Holder: holder, Wait: time.Hour, BasicOptions: node.BasicOptions{Mode: mode}}})
+	wanted := []node.LeaseRequest{{Scope: on, Lease: s.a.replica.NewID()}}
+	return s.send(node.Command{Acquire: &node.AcquireCommand{LeaseRequests: wanted, Holder: holder, Wait: time.Hour, Mode: mode}})
 }
 
 // acquire acquires and claims a free scope.

@@ -142,7 +142,7 @@ func TestNothingIsSentBeforeTheRegistrationIsDurable(t *testing.T) {
 	done := f.do(t.Context(), "command-1")
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	_, err := f.Heartbeat(short, node.Beat{Beat: lease.Beat{Session: "s1"}})
+	_, err := f.Heartbeat(short, node.Beat{Session: "s1"})
 	require.ErrorIs(t, err, keeper.ErrUnreachable)
 	require.Empty(t, s.up)
 	beat := f.beat(t.Context()) // asked a moment too early: it goes out when it may

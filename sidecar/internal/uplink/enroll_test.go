@@ -83,17 +83,15 @@ func serveEnrolmentAt(t *testing.T, pki tunneltest.PKI, address, token string) (
 	require.NoError(t, os.WriteFile(ca, identity.EncodeCertificates([][]byte{pki.CA.DER()}), 0o644))
 	require.NoError(t, os.WriteFile(join, []byte(token+"\n"), 0o600))
 	return e, enrolment{
-		dir: dir,
-		Enrolment: uplink.Enrolment{
-			Node:              nodeName,
-			CAFile:            ca,
-			OperatorAddresses: []string{l.Addr().String()},
-			TokenFile:         join,
-			RootsFile:         credential.RootsPath(dir),
-			Patience:          time.Hour,
-			Clock:             clock.System(),
-			Log:               zap.NewNop(),
-		},
+		dir:               dir,
+		Node:              nodeName,
+		CAFile:            ca,
+		OperatorAddresses: []string{l.Addr().String()},
+		TokenFile:         join,
+		RootsFile:         credential.RootsPath(dir),
+		Patience:          time.Hour,
+		Clock:             clock.System(),
+		Log:               zap.NewNop(),
 	}
 }
 

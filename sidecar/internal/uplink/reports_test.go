@@ -37,7 +37,7 @@ func TestI6_EffectsAreTakenOnlyWhenTheAnswerSaysSo(t *testing.T) {
 	t.Parallel()
 	f, s := connected(t)
 	for _, taken := range []bool{true, false} {
-		beat := node.Beat{Beat: lease.Beat{Session: "s1", Nonce: "nonce-1"}, Effects: []effect.Effect{someEffect(t)}}
+		beat := node.Beat{Session: "s1", Nonce: "nonce-1", Effects: []effect.Effect{someEffect(t)}}
 		done := call(func() (node.BeatAnswer, error) { return f.Heartbeat(t.Context(), beat) })
 		sent := s.frame()
 		require.Len(t, sent.GetHeartbeat().GetEffects(), 1)

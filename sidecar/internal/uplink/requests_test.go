@@ -28,9 +28,9 @@ func release(id string) node.Command {
 		Session: "s1",
 		Nonce:   "nonce-1",
 		Release: &node.ReleaseCommand{
-			LeaseRef:   node.LeaseRef{Scope: on, Lease: "lease-1", Epoch: 7},
-			Why:        lease.Released,
-			Quiescence: lease.Quiescence{Unknown: 2},
+			Scope: on, Lease: "lease-1", Epoch: 7,
+			Why:     lease.Released,
+			Unknown: 2,
 		},
 	}
 }
@@ -57,7 +57,7 @@ func (f *fixture) do(ctx context.Context, id string) <-chan outcome[lease.Answer
 
 func (f *fixture) beat(ctx context.Context) <-chan outcome[lease.Answer] {
 	return call(func() (lease.Answer, error) {
-		a, err := f.Heartbeat(ctx, node.Beat{Beat: lease.Beat{Session: "s1", Nonce: "nonce-1"}})
+		a, err := f.Heartbeat(ctx, node.Beat{Session: "s1", Nonce: "nonce-1"})
 		return a.Answer, err
 	})
 }
@@ -135,7 +135,7 @@ func TestAHeartbeatWithoutAConnectionFailsAtOnce(t *testing.T) {
 	r := serveReplica(t, pki)
 	f := run(t, pki, newRegistrar(), r.addr)
 	r.next(t) // never registered
-	_, err := f.Heartbeat(t.Context(), node.Beat{Beat: lease.Beat{Session: "s1"}})
+	_, err := f.Heartbeat(t.Context(), node.Beat{Session: "s1"})
 	require.ErrorIs(t, err, keeper.ErrUnreachable)
 	_, err = f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil)
 	require.ErrorIs(t, err, keeper.ErrUnreachable)

@@ -96,15 +96,15 @@ func (u *Uplink) Waiting(ctx context.Context, request string) (node.QueueStatus,
 
 func fromWaiting(m *pb.Waiting) (node.QueueStatus, error) {
 	out := node.QueueStatus{
-		State:  waitqueue.State(m.GetState()),
-		Reason: lease.Reason(m.GetReason()),
-		Detail: m.GetDetail(),
-		Site:   m.GetSite(),
-		Place:  ownership.Place{Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason())},
-	}
-	out.BlockID = m.GetBlockId()
-	out.Forecast = m.GetForecast()
-	out.Usual = m.GetUsualDuration().AsDuration()
+		State:   waitqueue.State(m.GetState()),
+		Reason:  lease.Reason(m.GetReason()),
+		Detail:  m.GetDetail(),
+		Site:    m.GetSite(),
+		Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason()),
+
+		BlockID:  m.GetBlockId(),
+		Forecast: m.GetForecast(),
+		Usual:    m.GetUsualDuration().AsDuration()}
 	for _, text := range m.GetScopes() {
 		s, err := scope.Parse(text)
 		if err != nil {

@@ -38,9 +38,9 @@ func TestARequestForSeveralScopesIsOneCommand(t *testing.T) {
 				Wait:    time.Minute,
 				Holder:  lease.Holder{Kind: lease.HolderRun, ID: "7"},
 				LeaseRequests: []node.LeaseRequest{
-					{ScopeRequest: node.ScopeRequest{Scope: prod, Expected: &seen}, Lease: "l1"}, {ScopeRequest: node.ScopeRequest{Scope: fleet, Units: 3}, Lease: "l2"},
+					{Scope: prod, Expected: &seen, Lease: "l1"}, {Scope: fleet, Units: 3, Lease: "l2"},
 				},
-				BasicOptions: node.BasicOptions{Mode: lease.ModeCancelPrevious, Priority: 2, Ordinal: 9, Lineage: "flow-1", Operation: "deploy", Patient: true, Heir: true},
+				Mode: lease.ModeCancelPrevious, Priority: 2, Ordinal: 9, Lineage: "flow-1", Operation: "deploy", Patient: true, Heir: true,
 			},
 		})
 	})

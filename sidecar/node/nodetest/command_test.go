@@ -81,7 +81,7 @@ func TestCommand_KeepsEveryFieldOfTheJobOfACheck(t *testing.T) {
 		for _, field := range []any{&job.ScopeRequest, &job.More, &job.Purpose, &job.Wait, &job.BasicOptions} {
 			f.fillValue(reflect.ValueOf(field).Elem())
 		}
-		check := &node.AcquireCommand{LeaseRequests: []node.LeaseRequest{{ScopeRequest: node.ScopeRequest{Scope: job.Scope}}}}
+		check := &node.AcquireCommand{LeaseRequests: []node.LeaseRequest{{Scope: job.Scope}}}
 		check.CheckFor = job
 		return *job, sendCommand(t, node.Command{Acquire: check})
 	})

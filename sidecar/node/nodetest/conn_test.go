@@ -69,7 +69,7 @@ func (c *connectedNode) acquireScope(t *testing.T, request string) lease.Answer 
 		Request:       request,
 		Holder:        lease.Holder{Kind: lease.HolderRun, ID: "job"},
 		Wait:          time.Minute,
-		LeaseRequests: []node.LeaseRequest{{ScopeRequest: node.ScopeRequest{Scope: sc}, Lease: c.at.NewID()}},
+		LeaseRequests: []node.LeaseRequest{{Scope: sc, Lease: c.at.NewID()}},
 	}})
 }
 
@@ -122,7 +122,7 @@ func TestTheReplicaEndsAConnection(t *testing.T) {
 
 	cfg.Database.Restore(cfg.Database.Snapshot(), "dump")
 	r.Sweep(t.Context())
-	_, err = restored.Heartbeat(t.Context(), node.Beat{Beat: lease.Beat{Session: restored.session, Nonce: "nonce"}})
+	_, err = restored.Heartbeat(t.Context(), node.Beat{Session: restored.session, Nonce: "nonce"})
 	require.ErrorIs(t, err, nodetest.ErrClosed)
 	require.True(t, restored.dropped)
 }

@@ -19,10 +19,10 @@ func (c *Conn) Confirm(ctx context.Context, q node.Confirmation) (lease.Answer, 
 		return lease.Answer{}, err
 	}
 	ref := inmemory.Ref{
-		Request: inmemory.Request{Session: q.Session, Nonce: q.Nonce},
-		Scope:   q.Lease.Scope.String(),
-		Lease:   q.Lease.Lease,
-		Epoch:   epoch.Epoch(q.Lease.Epoch),
+		Session: q.Session, Nonce: q.Nonce,
+		Scope: q.Lease.Scope.String(),
+		Lease: q.Lease.Lease,
+		Epoch: epoch.Epoch(q.Lease.Epoch),
 	}
 	a, err := c.replica.Nodes.Confirm(ctx, c.caller, ref, q.Effect)
 	if err != nil {

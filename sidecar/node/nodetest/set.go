@@ -56,7 +56,7 @@ func roundTripLease(l lease.Lease) lease.Lease {
 func toQueuePosition(p inmemory.QueuedRequest) node.QueueStatus {
 	w := p.Waiter
 	out := node.QueueStatus{
-		Place:  ownership.Place{Request: w.ID, Position: p.Position, Parked: w.Parked, ParkedFor: w.ParkedFor, Usual: p.Usual},
+		Request: w.ID, Position: p.Position, Parked: w.Parked, ParkedFor: w.ParkedFor, Usual: p.Usual,
 		State:  w.State,
 		Reason: w.Reason,
 		Detail: w.Detail,

@@ -2,6 +2,7 @@ package access_test
 
 import (
 	"encoding/hex"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,12 +45,7 @@ func TestFC86_EveryRightIsARoleOfItsOwn(t *testing.T) {
 }
 
 func contains(roles []access.Role, r access.Role) bool {
-	for _, have := range roles {
-		if have == r {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(roles, r)
 }
 
 func TestUnknownTokensAreNobody(t *testing.T) {

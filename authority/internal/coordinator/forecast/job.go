@@ -52,7 +52,7 @@ func (s Scope) Job(w waitqueue.Waiter) Job {
 		return s.Jobs[at]
 	}
 	j := s.newJob(w, earlierJobs{})
-	j.decideOutcome(startTime{doubt: doubt{isUnknown: true}, earliest: s.findEarliestStart(j)})
+	j.decideOutcome(startTime{isUnknown: true, earliest: s.findEarliestStart(j)})
 	return j
 }
 

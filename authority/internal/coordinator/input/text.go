@@ -30,8 +30,7 @@ func ParseScope(field, text string) (scope.Scope, error) {
 // ScopeError converts the error of parsing a scope or a pattern into an *Error for the field. It
 // returns nil when err is nil.
 func ScopeError(field, text string, err error) error {
-	var invalid *scope.InvalidError
-	if errors.As(err, &invalid) {
+	if invalid, ok := errors.AsType[*scope.InvalidError](err); ok {
 		return &Error{Field: field, Value: Clip(text), Problem: invalid.Field + " " + invalid.Allowed}
 	}
 	return err

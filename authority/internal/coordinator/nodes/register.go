@@ -204,7 +204,7 @@ func (c *Coordinator) verifyReceipts(caller Caller, receipts []Receipt) []decide
 	for _, r := range receipts {
 		s, err := scope.Parse(r.Scope)
 		if err == nil && c.checkSeal(caller, s, r.Epoch, r.Seal) == nil {
-			witnesses = append(witnesses, decide.Witness{Scope: s, Witness: lease.Witness{Epoch: r.Epoch, Node: caller.Node}})
+			witnesses = append(witnesses, decide.Witness{Scope: s, Epoch: r.Epoch, Node: caller.Node})
 		}
 	}
 	if ignored := len(receipts) - len(witnesses); ignored > 0 {

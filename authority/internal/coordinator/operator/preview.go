@@ -268,7 +268,7 @@ func (c *Coordinator) PreviewResolveKey(ctx context.Context, p access.Operator, 
 	}
 	f, policy := c.core.Facts(c.StoreNow()), c.core.KeyPolicy(rec.Name)
 	retrier := lease.Session{ID: previewText, Nonce: previewText, Tenants: []string{rec.Name.Tenant}, TTL: time.Minute, ExpiresAt: f.Now.Add(time.Minute)}
-	retry := idempotency.BeginRequest{Attempt: c.cfg.NewID(), Caller: idempotency.Caller{Session: retrier.ID, Nonce: retrier.Nonce, Name: rec.Name, Digest: rec.Digest}}
+	retry := idempotency.BeginRequest{Attempt: c.cfg.NewID(), Session: retrier.ID, Nonce: retrier.Nonce, Name: rec.Name, Digest: rec.Digest}
 	out := make([]idempotency.Answer, len(findings))
 	for i, found := range findings {
 		records := idempotency.Case{Record: current(rec), Sessions: map[string]lease.Session{retrier.ID: retrier}}

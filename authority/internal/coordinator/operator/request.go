@@ -133,7 +133,7 @@ func (c *Coordinator) findRequest(ctx context.Context, id string) (Request, erro
 	if l == nil {
 		return Request{}, err
 	}
-	return Request{State: RequestLease, Record: refusal.Record{Job: refusal.HolderOf(*l), Scopes: []scope.Scope{l.Scope}, At: l.AcquiredAt}, Leases: []lease.Lease{*l}}, nil
+	return Request{State: RequestLease, Job: refusal.HolderOf(*l), Scopes: []scope.Scope{l.Scope}, At: l.AcquiredAt, Leases: []lease.Lease{*l}}, nil
 }
 
 // findWaiter returns the request with an id if it has ever waited, or else the zero one.
@@ -158,13 +158,11 @@ func (c *Coordinator) describeWaitingRequest(ctx context.Context, w waitqueue.Wa
 		Pictured:  true,
 		WaitUntil: w.WaitUntil,
 		waiter:    w,
-		Record: refusal.Record{
-			Job:    refusal.Requester(w),
-			Scopes: w.Scopes(),
-			Scope:  w.ParkedBy,
-			Reason: w.ParkedFor,
-			Detail: strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "),
-		},
+		Job:       refusal.Requester(w),
+		Scopes:    w.Scopes(),
+		Scope:     w.ParkedBy,
+		Reason:    w.ParkedFor,
+		Detail:    strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "),
 	}
 	if w.AsksForDevices() && w.Parked == "" {
 		r.Detail = "it needs a device with " + strings.Join(w.Selectors(), " and one with ")
@@ -175,7 +173,7 @@ func (c *Coordinator) describeWaitingRequest(ctx context.Context, w waitqueue.Wa
 }
 
 func (c *Coordinator) describeGrantedRequest(ctx context.Context, w waitqueue.Waiter) (Request, error) {
-	r := Request{State: RequestGranted, Record: refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), At: w.EndedAt}}
+	r := Request{State: RequestGranted, Job: refusal.Requester(w), Scopes: w.Scopes(), At: w.EndedAt}
 	for _, a := range w.LeaseRequests() {
 		l, err := c.cfg.Store.Lease(ctx, a.Lease)
 		if err != nil {

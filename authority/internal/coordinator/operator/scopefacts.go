@@ -119,9 +119,9 @@ func IndexScopes(rows store.Survey) ScopeIndex {
 
 // Collect returns the facts of a scope. One without a record counts as open.
 func (x *ScopeIndex) Collect(s scope.Scope, rules lease.Facts, findPolicy func(lease.Record) lease.Policy) ScopeFacts {
-	f := ScopeFacts{Closure: x.Closures[s]}
-	f.Rules = rules
-	f.Record = x.Records[s]
+	f := ScopeFacts{Closure: x.Closures[s],
+		Rules:  rules,
+		Record: x.Records[s]}
 	f.Record.Scope = s
 	f.Record.State = cmp.Or(f.Record.State, lease.Open)
 	f.Policy = findPolicy(f.Record)

@@ -334,8 +334,8 @@ func (w *world) addLab(n int) scope.Scope {
 	queue := lab.QueueOf(devices[0])
 	w.policies[queue] = policy
 	w.decider.Devices = decide.Devices{
-		Free:  inventory.NewFreeList(lab),
-		Rules: inventory.Rules{PolicyOf: w.decider.Policies, MayAcquire: func(string, scope.Scope) error { return nil }},
+		Free:     inventory.NewFreeList(lab),
+		PolicyOf: w.decider.Policies, MayAcquire: func(string, scope.Scope) error { return nil },
 	}
 	return queue
 }

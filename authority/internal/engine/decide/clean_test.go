@@ -45,7 +45,7 @@ func TestFC82_WhoWaitsForADeviceGetsItClean(t *testing.T) {
 	require.Equal(t, lease.Acquired, reset.Code)
 	w.claimLease(*reset.Lease)
 	require.Equal(t, waitqueue.Waiting, w.waiters[early].State)
-	w.runActions(decide.Cleaned(device, lease.CleanedRequest{ReleaseRequest: lease.ReleaseRequest{Ref: refOf(*reset.Lease), Why: lease.Released}}))
+	w.runActions(decide.Cleaned(device, lease.CleanedRequest{Ref: refOf(*reset.Lease), Why: lease.Released}))
 	require.Equal(t, waitqueue.Granted, w.waiters[early].State)
 	require.Equal(t, waitqueue.Waiting, w.waiters[late].State)
 }

@@ -65,7 +65,7 @@ func newLoaded(sessions ...lease.Session) store.Loaded {
 }
 
 func newCommand(id string, a decide.Action) decide.Command {
-	return decide.Command{Command: store.Command{ID: id, Principal: "p", Digest: [32]byte{1}}, Action: a}
+	return decide.Command{ID: id, Principal: "p", Digest: [32]byte{1}, Action: a}
 }
 
 func acquireCommand(id string, s scope.Scope, session string) decide.Command {
@@ -84,7 +84,7 @@ func acquireCommand(id string, s scope.Scope, session string) decide.Command {
 
 func releaseCommand(id string, s scope.Scope, session, leaseID string, e epoch.Epoch) decide.Command {
 	return newCommand(id, decide.Release(s, lease.ReleaseRequest{
-		Ref: lease.Ref{Session: session, Nonce: "nonce-" + session, Lease: leaseID, Epoch: e},
+		Session: session, Nonce: "nonce-" + session, Lease: leaseID, Epoch: e,
 		Why: lease.Released,
 	}))
 }
@@ -234,7 +234,7 @@ func TestFC98_ReceiptAheadOfTheStoreAbortsTheBatch(t *testing.T) {
 	l.Scopes[prod.ID()] = lease.Record{Scope: prod, State: lease.Open, Epoch: has}
 	register := func(e epoch.Epoch) decide.Command {
 		return newCommand("1", decide.Register(lease.RegisterRequest{Session: "s", Node: "n", Nonce: "x", TTL: 15 * time.Second},
-			[]decide.Witness{{Scope: prod, Witness: lease.Witness{Epoch: e, Node: "n"}}}))
+			[]decide.Witness{{Scope: prod, Epoch: e, Node: "n"}}))
 	}
 	_, _, err := decider.Run(facts, []decide.Command{register(has + 1)}, l)
 	var ahead *decide.AheadError

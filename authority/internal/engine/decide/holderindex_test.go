@@ -36,7 +36,7 @@ func TestHolderIndex_ChangesNoDecisionOfRandomBatches(t *testing.T) {
 
 func TestHolderIndex_IsNotUsedForAKeep(t *testing.T) {
 	t.Parallel()
-	release := decide.Release(newWorld().addScope("pool", 2), lease.ReleaseRequest{Ref: lease.Ref{Lease: "L"}})
+	release := decide.Release(newWorld().addScope("pool", 2), lease.ReleaseRequest{Lease: "L"})
 	require.True(t, release.MayUseShortCase())
 	require.False(t, decide.WithKeep(release, lease.KeepRequest{}).MayUseShortCase())
 }
@@ -144,15 +144,13 @@ func (r *randomCrowd) drawAction() decide.Action {
 func (r *randomCrowd) drawReservation(sc scope.Scope) decide.Action {
 	r.minted++
 	return decide.Reserve(sc, lease.ReserveRequest{
-		Reservation: reservation.Reservation{
-			ID:       fmt.Sprint("P", r.minted),
-			Kind:     reservation.Units,
-			On:       sc.String(),
-			Owner:    "kim",
-			Units:    1 + r.dice.IntN(r.policies[sc].Slots()),
-			StartsAt: r.now.Add(pickOne(r.dice, time.Second, 70*time.Second, 2*time.Hour)),
-		},
-		For: 20 * time.Second,
+		ID:       fmt.Sprint("P", r.minted),
+		Kind:     reservation.Units,
+		On:       sc.String(),
+		Owner:    "kim",
+		Units:    1 + r.dice.IntN(r.policies[sc].Slots()),
+		StartsAt: r.now.Add(pickOne(r.dice, time.Second, 70*time.Second, 2*time.Hour)),
+		For:      20 * time.Second,
 	})
 }
 

@@ -63,8 +63,8 @@ func TestSubmit_NamesThePauseForAFreeDevice(t *testing.T) {
 	free := inventory.NewFreeList(inventory.New(devices))
 	d := decider
 	d.Devices = decide.Devices{
-		Free:  free,
-		Rules: inventory.Rules{PolicyOf: d.Policies, MayAcquire: func(string, scope.Scope) error { return nil }},
+		Free:     free,
+		PolicyOf: d.Policies, MayAcquire: func(string, scope.Scope) error { return nil },
 	}
 	queue := free.Inventory().QueueOf(devices[0])
 	l := newLoaded(newSession("a"))

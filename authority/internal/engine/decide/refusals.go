@@ -95,14 +95,12 @@ func (s *txState) recordRefusal(f lease.Facts, w waitqueue.Waiter, why lease.Rea
 	r := Refused{
 		Waiter: w,
 		Held:   s.leasesByRequestedScope(w),
-		Record: refusal.Record{
-			Job:    refusal.Requester(w),
-			Scopes: w.Scopes(),
-			Scope:  s.findBlockingScope(f, w),
-			At:     f.Stamp(),
-			Reason: why,
-			Detail: detail,
-		},
+		Job:    refusal.Requester(w),
+		Scopes: w.Scopes(),
+		Scope:  s.findBlockingScope(f, w),
+		At:     f.Stamp(),
+		Reason: why,
+		Detail: detail,
 	}
 	r.Queued = s.scopeRecord(r.Scope).Queued
 	if r.Queued > 0 && s.isQueued(w.ID) {

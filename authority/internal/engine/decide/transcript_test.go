@@ -132,7 +132,7 @@ func (s *transcript) submitRun(name string, rest []string) string {
 	s.openSessions(name)
 	var wanted []waitqueue.ScopeRequest
 	mode := lease.Mode(findOption(rest, "mode", string(lease.ModeQueue)))
-	for _, sc := range strings.Split(rest[0], "+") {
+	for sc := range strings.SplitSeq(rest[0], "+") {
 		units := 1
 		if mode == lease.ModeAllowParallel {
 			units = 0

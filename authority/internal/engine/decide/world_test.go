@@ -93,8 +93,7 @@ func (w *world) runActions(actions ...decide.Action) []lease.Answer {
 	needs := decide.Needs(cmds)
 	w.decider.Devices.AddLocks(&needs, cmds)
 	changes, out, err := w.decider.Run(w.buildFacts(), cmds, w.loadBatch(needs))
-	var wider *decide.MoreLocksError
-	if errors.As(err, &wider) {
+	if wider, ok := errors.AsType[*decide.MoreLocksError](err); ok {
 		w.decider.Devices.Widen(&needs, wider, false)
 		changes, out, err = w.decider.Run(w.buildFacts(), cmds, w.loadBatch(needs))
 	}

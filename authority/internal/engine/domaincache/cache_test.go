@@ -35,7 +35,7 @@ func (s slowStore) beginRead(t *testing.T, c *domaincache.Cache) (end func(seria
 	}()
 	answer := <-s.reads
 	return func(serial uint64) {
-		answer <- store.SiteRecords{ReplicaStatus: store.ReplicaStatus{Domains: string(rune('a' + serial))}, State: domain.State{Site: "east", Serial: serial}}
+		answer <- store.SiteRecords{Domains: string(rune('a' + serial)), State: domain.State{Site: "east", Serial: serial}}
 		require.NoError(t, <-done)
 	}
 }

@@ -18,7 +18,7 @@ func savedFile(t *testing.T) (domaincache.File, domain.State) {
 	empty, err := f.Load()
 	require.NoError(t, err)
 	require.Zero(t, empty)
-	s := domain.State{Site: "east", Serial: 7, Rows: []domain.Row{{Claim: domain.Claim{Pattern: domain.Rest, Site: "west", Generation: 3}}}}
+	s := domain.State{Site: "east", Serial: 7, Rows: []domain.Row{{Pattern: domain.Rest, Site: "west", Generation: 3}}}
 	require.NoError(t, f.Save(s))
 	return f, s
 }

@@ -13,9 +13,9 @@ func TestListRestrictions_KeepsARemovalBeforeTheLastDecision(t *testing.T) {
 	t.Parallel()
 	removedAt := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	facts := ListRestrictions([]Lost{{Decisions: []NodeDecision{
-		{NodeChange: store.NodeChange{Name: "a", To: store.NodeRemoved}, At: removedAt},
-		{NodeChange: store.NodeChange{Name: "a", To: store.NodeRevoked}, At: removedAt.Add(time.Minute)},
-		{NodeChange: store.NodeChange{Name: "b", To: store.NodeRevoked}, At: removedAt.Add(time.Minute)},
+		{Name: "a", To: store.NodeRemoved, At: removedAt},
+		{Name: "a", To: store.NodeRevoked, At: removedAt.Add(time.Minute)},
+		{Name: "b", To: store.NodeRevoked, At: removedAt.Add(time.Minute)},
 	}}})
 	require.Len(t, facts, 2)
 	require.Equal(t, removedAt, facts[0].Node.AdmitFrom)

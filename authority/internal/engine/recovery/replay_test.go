@@ -36,7 +36,7 @@ func TestReplay_KeepsALoweringOfACheckIn(t *testing.T) {
 	require.NoError(t, err)
 	rec := lease.Record{Scope: prod, Lowering: lease.Lowering{Epoch: 7, Count: 1}}
 	lowering := Commit{Changes: store.Changes{Scopes: []lease.Record{rec}}}
-	text, err := json.Marshal(checkIn{Lost: Lost{Commits: []Commit{lowering}}})
+	text, err := json.Marshal(checkIn{Commits: []Commit{lowering}})
 	require.NoError(t, err)
 
 	in, err := decodeCheckIn(string(text))

@@ -36,7 +36,7 @@ type database struct {
 
 // newDatabase returns a copy from before the facts of these tests.
 func newDatabase() *database {
-	return &database{Case: lease.Case{Scope: lease.Record{Scope: prodScope(), State: lease.Open, Epoch: epochOf(1, 1)}}, leases: map[string]lease.Lease{}}
+	return &database{Scope: lease.Record{Scope: prodScope(), State: lease.Open, Epoch: epochOf(1, 1)}, leases: map[string]lease.Lease{}}
 }
 
 func (db *database) readStored(f restriction.Fact) (s restriction.Stored) {

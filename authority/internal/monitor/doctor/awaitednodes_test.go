@@ -16,9 +16,9 @@ func TestCheckUnreconciled_SaysHowToExcuseOnlyANodeThatCannotReport(t *testing.T
 	f := &facts{
 		rules: lease.Facts{Now: now, MaxTTL: time.Minute},
 		awaited: []coordinator.Reporter{
-			{Session: lease.Session{Node: "dead", Tenants: []string{"acme"}, ExpiresAt: now.Add(-time.Hour)}},
-			{Session: lease.Session{Node: "old", Tenants: []string{"acme"}, ExpiresAt: now.Add(time.Second)}},
-			{Session: lease.Session{Node: "stolen", Tenants: []string{"acme"}}, Revoked: true},
+			{Node: "dead", Tenants: []string{"acme"}, ExpiresAt: now.Add(-time.Hour)},
+			{Node: "old", Tenants: []string{"acme"}, ExpiresAt: now.Add(time.Second)},
+			{Node: "stolen", Tenants: []string{"acme"}, Revoked: true},
 		},
 	}
 	found := checkUnreconciled(f).findings

@@ -120,7 +120,7 @@ type finding struct {
 
 // addFinding notes a finding about the authority itself. The caller completes it with the methods of finding.
 func (v *verdict) addFinding(s Severity, format string, args ...any) *finding {
-	v.findings = append(v.findings, finding{Finding: Finding{Severity: s, Evidence: fmt.Sprintf(format, args...)}})
+	v.findings = append(v.findings, finding{Severity: s, Evidence: fmt.Sprintf(format, args...)})
 	return &v.findings[len(v.findings)-1]
 }
 

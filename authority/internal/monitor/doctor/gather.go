@@ -100,10 +100,10 @@ func (d *Doctor) localPeer() peer {
 		certificates = d.cfg.Certificates()
 	}
 	return peer{
-		id:          d.core.Incarnation,
-		started:     incarnationStartTime(d.core.Incarnation),
-		seenAt:      d.core.Clock.Now().Add(-d.core.Engine.History().Silent).UTC(),
-		replicaNote: replicaNote{Name: d.core.Replica, Software: d.core.Software, Certificates: certificates, Policy: d.core.Policies.Find(scope.Scope{}).Policy.Version},
+		id:      d.core.Incarnation,
+		started: incarnationStartTime(d.core.Incarnation),
+		seenAt:  d.core.Clock.Now().Add(-d.core.Engine.History().Silent).UTC(),
+		Name:    d.core.Replica, Software: d.core.Software, Certificates: certificates, Policy: d.core.Policies.Find(scope.Scope{}).Policy.Version,
 	}
 }
 

@@ -158,7 +158,7 @@ func TestCheckReplicas_FindsSilenceButNoCleanStop(t *testing.T) {
 func TestIsReplaced_IgnoresRestartOfAnotherReplica(t *testing.T) {
 	t.Parallel()
 	startedAt := func(name string, second int64) peer {
-		return peer{started: time.Unix(second, 0), seenAt: time.Unix(second+10, 0), replicaNote: replicaNote{Name: name}}
+		return peer{started: time.Unix(second, 0), seenAt: time.Unix(second+10, 0), Name: name}
 	}
 	silent := startedAt("a", 0)
 	for name, want := range map[string]bool{"a": true, "b": false, "new": true} {

@@ -30,8 +30,8 @@ func (b *bench) site(change func(r *domain.Row, now time.Time)) {
 	cache := b.Engine.Domains()
 	was, err := cache.Read(b.t.Context())
 	require.NoError(b.t, err)
-	rest := domain.Row{Claim: domain.Claim{Pattern: domain.Rest, Site: "east", Generation: was.Generation + 1}}
-	row := domain.Row{Claim: domain.Claim{Pattern: acme, Site: "east", Standby: "west", Generation: was.Generation + 5}}
+	rest := domain.Row{Pattern: domain.Rest, Site: "east", Generation: was.Generation + 1}
+	row := domain.Row{Pattern: acme, Site: "east", Standby: "west", Generation: was.Generation + 5}
 	change(&row, was.Now)
 	require.NoError(b.t, b.store.SaveSites(b.t.Context(), store.SiteChange{
 		Read:    was.ReplicaStatus,
@@ -132,7 +132,7 @@ func TestOnlyASiteThatSharesADomainIsMissed(t *testing.T) {
 			Site:  "east",
 			Peers: []domain.Peer{{Name: "west"}},
 			Rows: []domain.Row{
-				{Claim: domain.Claim{Pattern: acme, Site: "east", Standby: standby}}, {Claim: domain.Claim{Pattern: "globex/*", Site: "west"}},
+				{Pattern: acme, Site: "east", Standby: standby}, {Pattern: "globex/*", Site: "west"},
 			},
 		}
 		f.sites.sharedFor = new(carriedState).trackPartnerAges(0, f.sites.State)

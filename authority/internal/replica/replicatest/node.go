@@ -26,7 +26,7 @@ func (r *Replica) Register(name, software string) Node {
 
 // RegisterWith registers a node with the optional fields of a registration, and sets the others.
 func (r *Replica) RegisterWith(name string, registration nodes.Registration) Node {
-	n := Node{Caller: nodes.Caller{Node: name, Tenants: []string{"acme", "globex"}}, r: r}
+	n := Node{Node: name, Tenants: []string{"acme", "globex"}, r: r}
 	registration.CommandID = ulid.Make().String()
 	registration.Nonce = name
 	registration.BootID = "boot"
@@ -121,12 +121,10 @@ func (n Node) Close() {
 func (n Node) BeginKey(key string, payload byte) idempotency.Answer {
 	a, err := n.r.Nodes.BeginKey(n.r.t.Context(), n.Caller, idempotency.BeginRequest{
 		Attempt: ulid.Make().String(),
-		Caller: idempotency.Caller{
-			Session: n.Session,
-			Nonce:   n.Node,
-			Digest:  idempotency.Digest{payload},
-			Name:    idempotency.Name{Tenant: "acme", Operation: "deploy", Subject: "prod", Key: key},
-		},
+		Session: n.Session,
+		Nonce:   n.Node,
+		Digest:  idempotency.Digest{payload},
+		Name:    idempotency.Name{Tenant: "acme", Operation: "deploy", Subject: "prod", Key: key},
 	})
 	require.NoError(n.r.t, err)
 	return a

@@ -63,10 +63,10 @@ func (s *stream) handleConfirm(ctx context.Context, c *pb.Confirm) *pb.DownFrame
 	}
 	r := c.GetLease()
 	a, err := s.service.Coordinator.Confirm(ctx, s.caller(), nodes.Ref{
-		Request: nodes.Request{Session: c.GetSession(), Nonce: c.GetNonce()},
-		Scope:   r.GetScope(),
-		Lease:   r.GetLease(),
-		Epoch:   epoch.Epoch(r.GetEpoch()),
+		Session: c.GetSession(), Nonce: c.GetNonce(),
+		Scope: r.GetScope(),
+		Lease: r.GetLease(),
+		Epoch: epoch.Epoch(r.GetEpoch()),
 	}, effects[0])
 	if err != nil {
 		return &pb.DownFrame{Body: toFault(err)}

@@ -299,10 +299,9 @@ const overloadRetryAfter = time.Second
 
 // toFault returns the response to a request that was not decided.
 func toFault(err error) *pb.DownFrame_Fault {
-	var outdated *compat.OutdatedError
 	var wait *durationpb.Duration
 	reason := lease.NoReason
-	if errors.As(err, &outdated) {
+	if _, ok := errors.AsType[*compat.OutdatedError](err); ok {
 		reason = lease.UpgradeNeeded
 	}
 	malformed := reason != lease.NoReason || coordinator.IsMalformed(err)

@@ -122,7 +122,7 @@ func (s *SiteService) ListOverlap(ctx context.Context, r *pb.ListOverlapRequest)
 // HandOver implements the service.
 func (s *SiteService) HandOver(ctx context.Context, r *pb.HandOverRequest) (*pb.DomainResponse, error) {
 	return s.toDomainResponse(s.Service.Handover(ctx, callerOf(ctx), sites.HandoverRequest{
-		DomainRequest:    sites.DomainRequest{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()},
+		Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline(),
 		IgnorePolicies:   r.GetIgnorePolicies(),
 		DropReservations: r.GetDropReservations(),
 		Timeout:          r.GetTimeout().AsDuration(),

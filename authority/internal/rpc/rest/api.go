@@ -42,7 +42,7 @@ func New(explain Explain) (*API, error) {
 	}
 	a := &API{routes: routes, documents: map[string]document{}}
 	a.Gateway = runtime.NewServeMux(
-		runtime.WithMarshalerOption(runtime.MIMEWildcard, &apiserver.JSON{JSONPb: runtime.JSONPb{MarshalOptions: marshalOptions()}}),
+		runtime.WithMarshalerOption(runtime.MIMEWildcard, &apiserver.JSON{MarshalOptions: marshalOptions()}),
 		runtime.WithUnescapingMode(runtime.UnescapingModeAllExceptReserved), // %2F does not separate segments
 		runtime.WithMiddlewares(a.withRequestChecks),
 		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {

@@ -53,11 +53,9 @@ func newMessage(from *transport.Link) sites.Message {
 	return sites.Message{
 		ID:          "Q1",
 		Credentials: from.Credentials(),
-		Message: domain.Message{
-			From:    "east",
-			To:      "west",
-			Domains: []domain.Entry{{Claim: domain.Claim{Pattern: "acme/*", Site: "east", Generation: 7}}},
-		},
+		From:        "east",
+		To:          "west",
+		Domains:     []domain.Entry{{Pattern: "acme/*", Site: "east", Generation: 7}},
 	}
 }
 
@@ -192,12 +190,10 @@ func TestTheMostDomainsFitIntoAQuestion(t *testing.T) {
 		q.Domains = append(q.Domains, domain.Entry{
 			Request: domain.LetGo,
 			Nonce:   name,
-			Claim: domain.Claim{
-				Pattern: pattern,
-				Site:    name,
-				Standby: name,
-				Last:    domain.Move{By: words[:256], Why: words},
-			},
+			Pattern: pattern,
+			Site:    name,
+			Standby: name,
+			Last:    domain.Move{By: words[:256], Why: words},
 		})
 	}
 	require.Less(t, len(seal(t, east, q)), transport.MaxQuestion)

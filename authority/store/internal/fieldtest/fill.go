@@ -77,8 +77,8 @@ func (f *filler) fill(v reflect.Value) {
 func (f *filler) fillComposite(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
-		for i := range v.NumField() {
-			f.fill(v.Field(i)) // an unexported field panics: add its type to fillKnownType
+		for _, field := range v.Fields() {
+			f.fill(field) // an unexported field panics: add its type to fillKnownType
 		}
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))

@@ -17,9 +17,8 @@ import (
 
 // toBeginExitError returns the exit code and the text for an effect that was not begun.
 func (u *effectRun) toBeginExitError(err error) error {
-	var refused *client.RefusedError
 	code, text := cli.ExitUnreachable, wrap.DescribeUnreachable(u.app.Socket, err)+"; the command was not started"
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok {
 		code, text = cli.ExitRefused, text+". "+u.adviceForRefusal(refused)
 		switch gate.Code(refused.Reason) {
 		case gate.CodeLost:

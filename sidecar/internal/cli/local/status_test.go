@@ -41,7 +41,7 @@ func statusOf(t *testing.T, handle grpc.StreamHandler) (string, error) {
 	go srv.Serve(l)
 	t.Cleanup(srv.Stop)
 	var out strings.Builder
-	cmd := NewCommand(&cli.App{Process: cli.Process{Out: &out}, Socket: socket, Output: cli.TableFormat})
+	cmd := NewCommand(&cli.App{Out: &out, Socket: socket, Output: cli.TableFormat})
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetArgs([]string{"status"})
 	err = cmd.ExecuteContext(t.Context())

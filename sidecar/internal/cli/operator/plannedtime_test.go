@@ -27,7 +27,7 @@ func TestANightlyFreezeSurvivesAChangeOfTheClocks(t *testing.T) {
 	} {
 		var notes strings.Builder
 		r := &pb.CreateReservationRequest{}
-		require.NoError(t, periodFlags{until: c.text}.applyToRequest(&cli.App{Process: cli.Process{Err: &notes}}, r, c.now))
+		require.NoError(t, periodFlags{until: c.text}.applyToRequest(&cli.App{Err: &notes}, r, c.now))
 		require.Equal(t, c.want, r.GetExpiresAt().AsTime().In(berlin).Format("2006-01-02 15:04 -07:00"))
 		require.Contains(t, notes.String(), "is read as "+c.want)
 	}
@@ -48,7 +48,7 @@ func TestPeriodFlags_ReadTheEndFromTheStart(t *testing.T) {
 		{from: "monday", until: "2027-03-26"}:    -71 * time.Hour, // the authority rejects it
 	} {
 		r := &pb.CreateReservationRequest{}
-		require.NoError(t, flags.applyToRequest(&cli.App{Process: cli.Process{Err: io.Discard}}, r, tuesday))
+		require.NoError(t, flags.applyToRequest(&cli.App{Err: io.Discard}, r, tuesday))
 		require.Equal(t, want, r.GetExpiresAt().AsTime().Sub(r.GetStartsAt().AsTime()), flags)
 	}
 }

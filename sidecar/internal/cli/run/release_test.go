@@ -38,7 +38,7 @@ func holdProd(t *testing.T) (*sidecartest.Sidecar, *client.Hold) {
 func releaseAfterSignal(t *testing.T, h *client.Hold, c clock.Clock) error {
 	signals := make(chan os.Signal, 1)
 	signals <- syscall.SIGTERM
-	r := &releaser{invocation: invocation{app: &cli.App{}, clock: c}, hold: h, signals: signals}
+	r := &releaser{app: &cli.App{}, clock: c, hold: h, signals: signals}
 	r.app.Err = t.Output()
 	return r.release(t.Context(), commandEnd{}).err
 }

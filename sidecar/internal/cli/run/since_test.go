@@ -28,7 +28,7 @@ func TestTheWaitCountsTowardsForOnlyWithSince(t *testing.T) {
 		"a clock is late":  {started: -3 * time.Hour, left: 50 * time.Minute},
 	} {
 		var said strings.Builder
-		v := invocation{app: &cli.App{Process: cli.Process{Err: &said}}, clock: clock.System()}
+		v := invocation{app: &cli.App{Err: &said}, clock: clock.System()}
 		f := acquireFlags{limit: cli.Period{Time: time.Hour}}
 		if c.started != 0 {
 			require.NoError(t, f.parseSince(time.Now().Add(-c.started).UTC().Format(time.RFC3339)), name)

@@ -193,8 +193,7 @@ func (r *reporter) finishRefused(err error) error {
 // finishWaitTimeout ends a run that has waited for as long as --wait allows.
 func (r *reporter) finishWaitTimeout(err error, scope string) error {
 	text := err.Error()
-	var refused *client.RefusedError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok {
 		text = scope + " was not granted: " + detailAsPhrase(refused.Detail)
 	}
 	return r.finishWithStatus(cli.ExitWaitTimeout, "wait-timeout", fmt.Sprintf("%s. Wait longer (--wait), or see `forgeyard explain %s`", text, cmp.Or(r.status.Request, scope)))
@@ -230,8 +229,7 @@ func (r *reporter) finishSuperseded(s *client.SupersededError, fate string) erro
 
 // finishLost maps the loss of a hold to its code.
 func (r *reporter) finishLost(err error) error {
-	var lost *client.LostError
-	if errors.As(err, &lost) {
+	if lost, ok := errors.AsType[*client.LostError](err); ok {
 		r.status.Cause = lost.Cause
 		if s := lost.Successor; s != nil {
 			r.status.Holder = s.Holder.String()
@@ -247,7 +245,7 @@ func (r *reporter) finishLost(err error) error {
 // finishInvalidArguments ends a run whose arguments are wrong. The status file must not keep the
 // result of an earlier run.
 func finishInvalidArguments(f runFlags, err error) error {
-	r := reporter{invocation: invocation{flags: f}, status: Status{ExitCode: new(cli.ExitUsage), Reason: "invalid-argument", Detail: err.Error()}}
+	r := reporter{flags: f, status: Status{ExitCode: new(cli.ExitUsage), Reason: "invalid-argument", Detail: err.Error()}}
 	_ = r.writeStatusFile() // the file itself may be what is wrong
 	return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 }

@@ -46,7 +46,7 @@ func TestSitesThatNameEachOtherAreAskedInTurnsOnlyWhileTheJobWaits(t *testing.T)
 		{time.Hour, time.Second, "east west east west", 3},
 	} {
 		var said strings.Builder
-		a := &cli.App{Process: cli.Process{Err: &said}, Config: filepath.Join(dir, "east.yaml"), Socket: filepath.Join(dir, "east")}
+		a := &cli.App{Err: &said, Config: filepath.Join(dir, "east.yaml"), Socket: filepath.Join(dir, "east")}
 		f := wrap.SiteFollower{Route: a.SidecarRoute(), Say: a.Say, Clock: hasty{clocktest.New(time.Unix(0, 0))}, Wait: c.wait, Most: c.most}
 		var asked []string
 		err := f.Do(t.Context(), a.Socket, func(_ context.Context, socket string) error {

@@ -207,7 +207,7 @@ func (r reader) buildStageLocks(s stage, shared *plan.Lock) ([]plan.Lock, error)
 		return nil, err
 	}
 	parts := []plan.Value{plan.Variable("SYSTEM_TEAMPROJECT"), plan.Variable("SYSTEM_DEFINITIONID"), parseValue(text)}
-	own := plan.Want{Name: plan.Name{Type: "stage", Parts: parts}, At: s.ownBehavior.At, Setting: "lockBehavior of the stage"}
+	own := plan.Want{Type: "stage", Parts: parts, At: s.ownBehavior.At, Setting: "lockBehavior of the stage"}
 	if shared.Mode == lease.ModeQueue || len(shared.Wants) > 0 { // the environment replaces runs of all branches
 		shared.Wants = append(shared.Wants, own)
 		return nil, nil

@@ -88,7 +88,7 @@ func (r reader) readJobs(s *stage, n, pool *yamltree.Node) {
 		id := cmp.Or(job.Get("job"), job.Get("deployment"), job.Get("template")).Text()
 		strategy, environment := job.Get("strategy"), job.Get("environment")
 		s.members = append(s.members, plan.Member{
-			Job:      plan.Job{At: job.At, Title: fmt.Sprintf("job %.100s", id), Work: readWork(job.Node, pool)},
+			At: job.At, Title: fmt.Sprintf("job %.100s", id), Work: readWork(job.Node, pool),
 			ID:       id,
 			Needs:    job.Get("dependsOn").Texts(),
 			Repeats:  job.repeats || len(strategy.UnknownKeys([]string{"runOnce"})) > 0 || environment.Get("resourceType") != nil,

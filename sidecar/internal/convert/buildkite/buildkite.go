@@ -95,7 +95,7 @@ func readStepLock(p *plan.Plan, s step, priority *yamltree.Node) (*lockedStep, e
 	if err != nil {
 		return nil, err
 	}
-	w := plan.Want{Name: plan.Name{Type: "group", Parts: []plan.Value{parseValue(name)}}, At: group.At, Setting: "concurrency group"}
+	w := plan.Want{Type: "group", Parts: []plan.Value{parseValue(name)}, At: group.At, Setting: "concurrency group"}
 	if w.Capacity, err = readCapacity(p, setting, group); err != nil || w.Capacity == 0 {
 		return nil, err
 	}

@@ -76,7 +76,7 @@ func hasTrigger(workflow *yamltree.Node, event string) bool {
 
 func readJob(p *plan.Plan, workflow, job *yamltree.Node) (plan.Member, error) {
 	m := plan.Member{
-		Job:      plan.Job{At: job.At, Title: fmt.Sprintf("job %.100s", job.Key), Work: readWork(workflow, job)},
+		At: job.At, Title: fmt.Sprintf("job %.100s", job.Key), Work: readWork(workflow, job),
 		ID:       job.Key,
 		Needs:    job.Get("needs").Texts(),
 		Repeats:  job.Get("strategy").Exists(),
@@ -156,7 +156,7 @@ func readConcurrencyLock(p *plan.Plan, workflow, setting *yamltree.Node) ([]plan
 		p.Notef(group.At, "%s has another value in a step than in `concurrency`, so the line gets another group", property)
 	}
 	l := plan.Lock{Wants: []plan.Want{{
-		Name:    plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("GITHUB_REPOSITORY"), parseValue(name)}},
+		Type: "group", Parts: []plan.Value{plan.Variable("GITHUB_REPOSITORY"), parseValue(name)},
 		At:      setting.At,
 		Setting: "concurrency",
 	}}}

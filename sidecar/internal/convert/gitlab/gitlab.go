@@ -115,7 +115,7 @@ func (r *reader) readJob(name string, stop []plan.Lock) error {
 	l := plan.Lock{
 		Mode: r.leaseModeForGroup(group),
 		Wants: []plan.Want{{
-			Name:    plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("CI_PROJECT_PATH"), parseValue(text)}},
+			Type: "group", Parts: []plan.Value{plan.Variable("CI_PROJECT_PATH"), parseValue(text)},
 			At:      group.At,
 			Setting: "resource_group",
 		}},

@@ -165,9 +165,9 @@ func (r *reader) addRegionLock(at plan.Position, l plan.Lock, in region) {
 
 func (r *reader) readDisableConcurrentBuilds(c call) {
 	at, job := c.name.at, plan.Variable("JOB_NAME")
-	w := plan.Want{Name: plan.Name{Type: "job", Parts: []plan.Value{job}}, At: at, Setting: "disableConcurrentBuilds"}
+	w := plan.Want{Type: "job", Parts: []plan.Value{job}, At: at, Setting: "disableConcurrentBuilds"}
 	s := newBuildSpan(at, "the build", plan.Lock{Wants: []plan.Want{w}, Mode: lease.ModeQueue})
-	stages := plan.Member{Job: plan.Job{At: at, Title: "the command of each stage", Work: plan.Work{Commands: []string{plan.Placeholder}}}, Repeats: true}
+	stages := plan.Member{At: at, Title: "the command of each stage", Work: plan.Work{Commands: []string{plan.Placeholder}}, Repeats: true}
 	if r.readBoolArgument(parseNamedArguments(c.arguments, "abortPrevious"), "abortPrevious") {
 		w.Name, w.Setting = plan.Name{Type: "stage", Parts: []plan.Value{job, plan.Variable("STAGE_NAME")}}, "abortPrevious"
 		s.Locks[0].Mode = lease.ModeCancelPrevious

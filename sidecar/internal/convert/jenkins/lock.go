@@ -101,7 +101,7 @@ func (r *reader) readLockScope(at plan.Position, entry map[string]expression) (p
 		return plan.Want{}, at.Errorf("the lock must name its %s in 1 to %d bytes", typ, plan.MaxName)
 	}
 	v := entry[typ].toPlanValue()
-	w := plan.Want{Name: plan.Name{Type: typ, Parts: []plan.Value{v}}, At: at, Setting: "lock of the " + typ}
+	w := plan.Want{Type: typ, Parts: []plan.Value{v}, At: at, Setting: "lock of the " + typ}
 	if v.IsLiteral() && v.Pieces[0] == "" {
 		return plan.Want{}, at.Errorf("the lock must name a resource or a label")
 	}

@@ -50,7 +50,7 @@ func fuzz(f *testing.F, system plan.System, name string, read func(*plan.Plan, [
 		if err != nil {
 			return
 		}
-		p := &plan.Plan{System: system, Options: plan.Options{Tenant: "acme", Wait: time.Hour, KeepFor: time.Hour}}
+		p := &plan.Plan{System: system, Tenant: "acme", Wait: time.Hour, KeepFor: time.Hour}
 		if err := read(p, []plan.File{{Name: name, Text: text}}); err != nil {
 			require.True(t, strings.HasPrefix(err.Error(), name+":"), err.Error())
 			return

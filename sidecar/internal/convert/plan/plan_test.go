@@ -15,7 +15,7 @@ import (
 )
 
 func newPlan(s plan.System) *plan.Plan {
-	return &plan.Plan{System: s, Options: plan.Options{Tenant: "acme", Wait: time.Hour}}
+	return &plan.Plan{System: s, Tenant: "acme", Wait: time.Hour}
 }
 
 func group(pieces ...string) plan.Name {

@@ -89,8 +89,7 @@ func (w *destination) selectTarget(target string) *gate.Refusal {
 
 // dialRefusal tells the caller why a dial failed.
 func (w destination) dialRefusal(err error) *gate.Refusal {
-	var refused *gate.Refusal
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*gate.Refusal](err); ok {
 		return refused
 	}
 	cause := egress.Cause(err)

@@ -36,7 +36,7 @@ func startSidecarAndLeave(t *testing.T) sidecar {
 		require.Empty(t, os.Getenv("CI"), "this test needs a network namespace: %v", err)
 		t.Skipf("needs a network namespace: %v", err)
 	}
-	require.NoError(t, netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}))
+	require.NoError(t, netlink.LinkSetUp(&netlink.Device{Index: 1}))
 	return s
 }
 

@@ -65,7 +65,7 @@ func (c *Counter) Count(t ownership.Term, w Write) uint64 {
 	defer c.mu.Unlock()
 	count := c.byLease[t.Lease]
 	if count == nil {
-		count = &leaseCount{Total: Total{Scope: t.Scope, Lease: t.Lease, Epoch: t.Epoch, First: describeWrite(w)}}
+		count = &leaseCount{Scope: t.Scope, Lease: t.Lease, Epoch: t.Epoch, First: describeWrite(w)}
 		c.addLocked(count)
 	}
 	count.Writes++

@@ -115,7 +115,7 @@ func (l *fakeLab) Acquire(_ context.Context, r node.Request) (node.Notice, error
 	l.checks[r.Scope.Name()]++
 	l.running++
 	l.mostRunning = max(l.mostRunning, l.running)
-	return node.Notice{Term: ownership.Term{Scope: r.Scope, Epoch: l.epochs[r.Scope]}}, nil
+	return node.Notice{Scope: r.Scope, Epoch: l.epochs[r.Scope]}, nil
 }
 
 func (l *fakeLab) Release(context.Context, ownership.Key, node.Ending) (node.Notice, error) {

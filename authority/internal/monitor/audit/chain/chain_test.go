@@ -11,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 const retention = 24 * time.Hour
@@ -46,7 +45,7 @@ func (l *log) write(k chain.Key, times ...time.Time) {
 	var fresh []store.AuditLine
 	for i, at := range times {
 		seq := head.Through + 2*int64(i+1)
-		fresh = append(fresh, store.AuditLine{Seq: seq, Audit: lease.Audit{At: at, Actor: "person:oncall-1", Action: "force-released", Reason: fmt.Sprint(seq)}})
+		fresh = append(fresh, store.AuditLine{Seq: seq, At: at, Actor: "person:oncall-1", Action: "force-released", Reason: fmt.Sprint(seq)})
 	}
 	l.lines = append(l.lines, fresh...)
 	l.links = append(l.links, k.Seal(head, fresh, chain.Times{Sealed: l.now, Lapsed: l.now.Add(-retention)}))
