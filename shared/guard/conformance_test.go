@@ -126,13 +126,12 @@ func overHTTP(t *testing.T) guardtest.Subject {
 		}), func(err error) { seen.see(err) }, authority.Check)
 		h.Store(&next)
 	})
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*h.Load()).ServeHTTP(w, r) }))
-	t.Cleanup(srv.Close)
+	srv := httptest.NewTestServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*h.Load()).ServeHTTP(w, r) }))
 	return guardtest.Subject{
 		Write: func(ctx context.Context, keys []guard.Key, m guard.Mark, write func() error) error {
 			path := fmt.Sprint("/", last.Add(1))
 			writes.Store(path, write)
-			r, err := http.NewRequestWithContext(ctx, http.MethodDelete, srv.URL+path, bytes.NewReader(nil))
+			r, err := http.NewRequestWithContext(ctx, http.MethodDelete, "http://plans"+path, bytes.NewReader(nil))
 			if err != nil {
 				return err
 			}

@@ -3,11 +3,11 @@ package apiserver_test
 import (
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,63 +15,52 @@ import (
 	"github.com/forgeyard/concurrency/shared/transport/apiserver"
 )
 
-func serve(t *testing.T, within time.Duration, h http.HandlerFunc) *httptest.Server {
-	t.Helper()
-	srv := httptest.NewServer(apiserver.New(nil, h, apiserver.Limits{Bytes: 10, Within: within}))
-	t.Cleanup(srv.Close)
-	return srv
+const serverURL = "http://api"
+
+// serve returns a client of a server that waits a minute for a body of at most 10 bytes.
+func serve(t *testing.T, h http.HandlerFunc) *http.Client {
+	limits := apiserver.Limits{Bytes: 10, Within: time.Minute}
+	return httptest.NewTestServer(t, apiserver.New(nil, h, limits)).Client()
 }
 
 func TestABodyThatDoesNotArriveFails(t *testing.T) {
 	t.Parallel()
-	seen := make(chan error, 1)
-	srv := serve(t, 100*time.Millisecond, func(_ http.ResponseWriter, r *http.Request) {
-		text, err := io.ReadAll(r.Body)
-		seen <- fmt.Errorf("%s: %w", text, err)
-	})
-	c, err := net.Dial("tcp", srv.Listener.Addr().String())
-	require.NoError(t, err)
-	defer c.Close()
-	fmt.Fprint(c, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\npart")
-	require.ErrorContains(t, <-seen, "part: the body of the request did not arrive within 100ms")
+	synctest.Test(t, func(t *testing.T) {
+		seen := make(chan error, 1)
+		client := serve(t, func(_ http.ResponseWriter, r *http.Request) {
+			text, err := io.ReadAll(r.Body)
+			seen <- fmt.Errorf("%s: %w", text, err)
+		})
+		conn, err := client.Transport.(*http.Transport).DialContext(t.Context(), "tcp", "api:80")
+		require.NoError(t, err)
+		defer conn.Close()
+		fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\npart")
+		require.ErrorContains(t, <-seen, "part: the body of the request did not arrive within 1m0s")
 
-	resp, err := http.Post(srv.URL, "text/plain", strings.NewReader("more than ten"))
-	require.NoError(t, err)
-	resp.Body.Close()
-	require.ErrorContains(t, <-seen, "too large")
+		resp, err := client.Post(serverURL, "text/plain", strings.NewReader("more than ten"))
+		require.NoError(t, err)
+		resp.Body.Close()
+		require.ErrorContains(t, <-seen, "too large")
+	})
 }
 
-// TestAnAnswerMayTakeLongerThanABody: callers wait for a scope for hours. Here one waits until the
-// time of a later one is over.
+// TestAnAnswerMayTakeLongerThanABody: callers wait for a scope for hours.
 func TestAnAnswerMayTakeLongerThanABody(t *testing.T) {
 	t.Parallel()
-	began, over := make(chan struct{}), make(chan struct{})
-	srv := serve(t, 100*time.Millisecond, func(w http.ResponseWriter, r *http.Request) {
-		text, err := io.ReadAll(r.Body)
-		if err != nil {
-			close(over)
-			return
-		}
-		close(began)
-		select {
-		case <-over:
-			fmt.Fprintf(w, "%s, %v", text, r.Context().Err())
-		case <-r.Context().Done():
-		}
+	synctest.Test(t, func(t *testing.T) {
+		client := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			text, err := io.ReadAll(r.Body)
+			select {
+			case <-time.After(time.Hour):
+				fmt.Fprintf(w, "%s, %v", text, err)
+			case <-r.Context().Done():
+			}
+		})
+		resp, err := client.Post(serverURL, "text/plain", strings.NewReader("all"))
+		require.NoError(t, err)
+		defer resp.Body.Close()
+		text, err := io.ReadAll(resp.Body)
+		require.NoError(t, err)
+		require.Equal(t, "all, <nil>", string(text))
 	})
-	go func() {
-		<-began
-		c, err := net.Dial("tcp", srv.Listener.Addr().String())
-		if err == nil {
-			fmt.Fprint(c, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\npart")
-			<-over
-			c.Close()
-		}
-	}()
-	resp, err := http.Post(srv.URL, "text/plain", strings.NewReader("all"))
-	require.NoError(t, err)
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	require.NoError(t, err)
-	require.Equal(t, "all, <nil>", string(text))
 }

@@ -71,9 +71,7 @@ func (s scenario) startProvider(t *testing.T) *httptest.Server {
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(object{"access_token": accessToken, "id_token": oidctest.SignIDToken(key, "k", oidc.ES256, string(text))})
 	})
-	server := httptest.NewTLSServer(mux)
-	t.Cleanup(server.Close)
-	return server
+	return httptest.NewTestServer(t, mux)
 }
 
 func (s scenario) serveDiscovery(w http.ResponseWriter, r *http.Request) {
@@ -98,7 +96,7 @@ func (s scenario) serveUserInfo(w http.ResponseWriter, r *http.Request) {
 
 func (b bench) signIn(t *testing.T, s scenario) outcome {
 	provider, cfg := s.startProvider(t), s.cfg
-	cfg.Issuer = provider.URL
+	cfg.Issuer = "https://id.example.com"
 	cfg.Client = provider.Client()
 	cfg.ClientID = "forgeyard"
 	cfg.NameClaim, cfg.GroupsClaim = cmp.Or(cfg.NameClaim, "email"), cmp.Or(cfg.GroupsClaim, "groups")
