@@ -1,5 +1,4 @@
-// Package clienttest tests a controller without processes, sockets or waiting. It is released and
-// stays compatible.
+// Package clienttest tests a controller without processes, sockets or waiting.
 //
 // Run starts an authority in memory. Each Node has the local API, keeper, gate, journal and proxy of
 // a real sidecar, and hands out a real *client.Client. The test runs in a bubble of package

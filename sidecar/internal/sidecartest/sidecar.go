@@ -100,7 +100,7 @@ func (s *Sidecar) Stop() { s.stop() }
 func (s *Sidecar) Run() {
 	level := zap.NewAtomicLevelAt(zap.DebugLevel)
 	log := zaptest.NewLogger(s.t, zaptest.Level(level))
-	assembled, err := sidecar.New(s.buildConfig(), environment.Attach(log, s.buildEnvironment()))
+	assembled, err := sidecar.NewIn(s.buildEnvironment(), s.buildConfig(), log)
 	require.NoError(s.t, err)
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -150,8 +150,8 @@ func (s *Sidecar) buildConfig() sidecar.Config {
 	return cfg
 }
 
-func (s *Sidecar) buildEnvironment() environment.Environment {
-	return environment.Environment{
+func (s *Sidecar) buildEnvironment() *environment.Environment {
+	return &environment.Environment{
 		Clock:         s.Clock,
 		EffectClock:   effectClock{s.Clock},
 		WatchdogGrace: 24 * time.Hour, // it would kill the process with all its tests
