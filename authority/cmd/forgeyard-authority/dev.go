@@ -147,7 +147,7 @@ func printDevNextSteps(out io.Writer, d *authority.Dev, found defaultpath.Paths,
 	}
 	fmt.Fprintf(out, `
 The authority serves, with its files in %s. Start a sidecar, in another terminal.
-Its provider fences every connection of a job that runs with --confine:
+Its provider fences every connection of a job:
 
   %s %s
 %s

@@ -55,6 +55,9 @@ const MaxSocketPath = 100
 // DevSocket returns the socket of the sidecar that keeps its files in dir, the directory of its dev authority.
 func DevSocket(dir string) string { return filepath.Join(dir, "sidecar", "sidecar.sock") }
 
+// WhyConfine explains a printed command that has --confine.
+const WhyConfine = "This run has --confine, because the default fence needs a helper program that only root can set up."
+
 // FirstRunArguments returns the arguments of the `forgeyard run` that the dev commands print.
 func FirstRunArguments(tenant string) []string {
 	return []string{"--confine", "--scope", tenant + "/environment:prod", "--", "./deploy.sh"}

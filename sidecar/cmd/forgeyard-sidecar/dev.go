@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -149,6 +150,10 @@ func (d *devSidecar) printNextSteps(ready sidecar.Ready) {
 	}
 	tenant, other := d.pickAllowedAndDeniedTenant()
 	run = append(run, firstRunArguments(d.cfg, tenant)...)
+	firstRun := defaultpath.CommandLine(run...)
+	if slices.Contains(run, "--confine") {
+		firstRun += "\n\n" + defaultpath.WhyConfine
+	}
 	leases := []string{"forgeyard", "leases"}
 	if find.OperatorConfig() != d.authority.OperatorConfig {
 		leases = append(leases, "--config", d.authority.OperatorConfig)
@@ -164,5 +169,5 @@ List the leases with:
 
 %sCtrl-C stops the sidecar.
 
-`, ready.Node, defaultpath.CommandLine(run...), defaultpath.CommandLine(leases...), d.otherTenantAdvice(tenant, other))
+`, ready.Node, firstRun, defaultpath.CommandLine(leases...), d.otherTenantAdvice(tenant, other))
 }

@@ -259,7 +259,7 @@ func (o initOptions) printFirstRun(out io.Writer, want setup.Options, tenants []
 	}
 	fmt.Fprintf(out, "\nTo fence a script%s:\n  %s\n", who, defaultpath.CommandLine(run...))
 	if needsConfine {
-		fmt.Fprintln(out, "\nThis run has --confine, because the default fence needs a helper program that only root can set up.")
+		fmt.Fprintln(out, "\n"+defaultpath.WhyConfine)
 	}
 	if o.start && o.user == "" {
 		fmt.Fprintln(out, "\nIf your jobs run as another user, repeat the command with --user NAME.")

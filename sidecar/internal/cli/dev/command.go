@@ -197,7 +197,7 @@ func (s *stack) formatGreeting(authority defaultpath.DevAuthority) string {
 
 	var b strings.Builder
 	fmt.Fprintf(&b, "Forgeyard is ready, with its files in %s.\n", s.dir)
-	fmt.Fprintf(&b, "Run your script under a lease, in another terminal:\n\n  %s\n\n", defaultpath.CommandLine(run...))
+	fmt.Fprintf(&b, "Run your script under a lease, in another terminal:\n\n  %s\n\n%s\n", defaultpath.CommandLine(run...), defaultpath.WhyConfine)
 	if !findsSidecar || !findsAuthority {
 		b.WriteString("Careful: other `forgeyard` commands do not reach this authority and sidecar by themselves,\n")
 		b.WriteString("and may act on another installation. Run this first, in each terminal:\n\n")
