@@ -15,7 +15,7 @@ import (
 const (
 	ScopeFrozen         Reason = "frozen"   // nobody new until a time; Answer.Reservation says who, until when and why
 	ScopeDrained        Reason = "drained"  // nobody new until it is lifted
-	ScopeReserved       Reason = "reserved" // kept for another owner, now or soon
+	ScopeReserved       Reason = "reserved" // reserved for another owner, now or soon
 	ReservationConflict Reason = "reservation-conflict"
 	ReservationEnded    Reason = "reservation-ended"
 	ReservationNotDue   Reason = "reservation-not-due"

@@ -12,7 +12,7 @@ import (
 type Kind string
 
 const (
-	Units  Kind = "units"  // units of one scope are kept for their owner
+	Units  Kind = "units"  // units of one scope are set aside for their owner
 	Freeze Kind = "freeze" // on a pattern of scopes: holders continue, no new lease is granted
 	Drain  Kind = "drain"  // the same for one scope, until it is lifted
 )

@@ -77,5 +77,5 @@ func TestStoredRelease_HasItsCancelForEachLeaseOfTheJob(t *testing.T) {
 	require.NoError(t, unix.Kill(script, unix.SIGUSR1))
 	p.end()
 	require.Equal(t, 1, released(t, s).Unknown, "of the outer run")
-	require.Contains(t, p.stderr(), "the release is kept for its next start")
+	require.Contains(t, p.stderr(), "the release is stored for its next start")
 }

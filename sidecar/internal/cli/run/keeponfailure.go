@@ -26,7 +26,7 @@ func (r *releaser) keepAfterFailure(ctx context.Context, end commandEnd) (until 
 		return until, false
 	}
 	if err := r.hold.Detach(ctx, period); err != nil {
-		r.app.Say("--keep-on-failure: %s may not be kept: %v", r.request, err)
+		r.app.Say("--keep-on-failure: %s may not stay held: %v", r.request, err)
 		return until, true // the hold has ended with the attempt
 	}
 	until = r.clock.Now().Add(period).Truncate(time.Second)

@@ -29,7 +29,7 @@ const (
 )
 
 var (
-	errReleaseStored = errors.New("the sidecar is away, so the release is kept for its next start. Until then the next job cannot get the scope")
+	errReleaseStored = errors.New("the sidecar is away, so the release is stored for its next start. Until then the next job cannot get the scope")
 	errNoReleaseFile = errors.New("the sidecar has passed no file for the release")
 )
 
