@@ -85,11 +85,10 @@ const completeTimeout = time.Minute
 // toOutcome returns the outcome for the return values of a function. It never guesses.
 func toOutcome(ref string, err error) (o idempotency.Outcome, rerun bool) {
 	var failed *FailedError
-	var nothing *NothingDoneError
 	switch {
 	case err == nil:
 		return idempotency.Outcome{State: idempotency.Succeeded, Ref: idempotency.RefOf(ref)}, false
-	case errors.As(err, &nothing):
+	case errors.As(err, new(*NothingDoneError)):
 		return idempotency.Outcome{State: idempotency.FailedTerminal, Ref: idempotency.RefOf(err.Error())}, true
 	case errors.As(err, &failed):
 		return idempotency.Outcome{State: idempotency.FailedTerminal, Ref: idempotency.RefOf(failed.Ref)}, false

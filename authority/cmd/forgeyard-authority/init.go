@@ -86,8 +86,7 @@ func (o initOptions) run(out io.Writer, given func(flag string) bool) error {
 		return cmdline.Usagef("%w", err)
 	}
 	err = setup.Make(want)
-	var exists *setup.ExistsError
-	if errors.As(err, &exists) && slices.Contains(exists.Files, setup.ConfigFile) {
+	if exists, ok := errors.AsType[*setup.ExistsError](err); ok && slices.Contains(exists.Files, setup.ConfigFile) {
 		return o.reportExistingSetup(out, want, exists, given)
 	}
 	if errors.Is(err, fs.ErrPermission) {

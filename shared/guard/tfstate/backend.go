@@ -150,10 +150,9 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		limit = maxState
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	var large *http.MaxBytesError
 	want := r.Header.Get("Content-MD5")
 	switch {
-	case errors.As(err, &large):
+	case errors.As(err, new(*http.MaxBytesError)):
 		return nil, &refusedError{http.StatusRequestEntityTooLarge, fmt.Sprintf("body: must have at most %d bytes", limit), nil}
 	case err != nil:
 		return nil, &refusedError{http.StatusBadRequest, "read body: " + err.Error(), nil}

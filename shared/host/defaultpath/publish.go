@@ -41,7 +41,7 @@ func (p Paths) Publish(socket string) (withdraw func() error, err error) {
 			break // that one is for a user without paths
 		}
 		err := symlinkSocket(socket, path)
-		if taken := (*TakenError)(nil); errors.As(err, &taken) && len(linked) == 0 {
+		if _, isTaken := errors.AsType[*TakenError](err); isTaken && len(linked) == 0 {
 			return nil, err
 		}
 		if err == nil {

@@ -124,11 +124,10 @@ func (s *source) addDecodeErrors(path string, err error) {
 		s.addDecodeErrors(e.Name(), e.Unwrap())
 	default:
 		f, ok := s.fields[path]
-		var unconvertible *mapstructure.UnconvertibleTypeError
 		switch {
 		case ok && f.value.Kind != yamlKindFor(f.want):
 			err = fmt.Errorf("must be %s, not %s", describeType(f.want), describeNode(f.value))
-		case ok && errors.As(err, &unconvertible):
+		case ok && errors.As(err, new(*mapstructure.UnconvertibleTypeError)):
 			err = fmt.Errorf("%s: must be %s", f.value.Value, describeType(f.want))
 		}
 		s.addProblem(f.line, path, err)

@@ -42,8 +42,8 @@ func (p *part) retryTransient(ctx context.Context, call func(context.Context) er
 		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
 		err := call(callCtx)
 		cancel()
-		var transient *transientError
-		if !errors.As(err, &transient) {
+		transient, ok := errors.AsType[*transientError](err)
+		if !ok {
 			return err
 		}
 		if lastErr == nil || ctx.Err() == nil { // else the call was cancelled

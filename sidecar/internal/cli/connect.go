@@ -123,7 +123,7 @@ func (a *App) addConnectionAdvice(err error, address, config string) error {
 		return &ExitError{Code: ExitUnreachable, Text: text}
 	}
 	err = a.toUserError(err, "authority at "+address)
-	if absent := (*ExitError)(nil); errors.As(err, &absent) && absent.Code == ExitUnreachable {
+	if absent, ok := errors.AsType[*ExitError](err); ok && absent.Code == ExitUnreachable {
 		if strings.Contains(absent.Text, "missing selected ALPN") { // only the operator API negotiates a protocol
 			absent.Text = fmt.Sprintf("%s: this is the port for sidecars. Change address in %s to the port of the operator API, 7401 by default", address, config)
 		} else if start := defaultpath.Of(a.Environ).StartAuthority(config); start != "" {

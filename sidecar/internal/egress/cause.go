@@ -18,7 +18,6 @@ import (
 func Cause(err error) string {
 	var refused *gate.Refusal
 	var tunnel *httptunnel.Error
-	var dns *net.DNSError
 	var op *net.OpError
 	var errno syscall.Errno
 	switch {
@@ -34,7 +33,7 @@ func Cause(err error) string {
 		return "the sidecar stopped"
 	case errors.Is(err, net.ErrClosed):
 		return "cut"
-	case errors.As(err, &dns):
+	case errors.As(err, new(*net.DNSError)):
 		return "name not resolved"
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		return "closed by the provider"

@@ -69,9 +69,8 @@ func toStatus(err error) error {
 	var refused *refusedError
 	var blocked *gate.Refusal
 	var malformed *node.MalformedError
-	var repeated *unknownAttemptError
 	switch {
-	case errors.As(err, &repeated):
+	case errors.As(err, new(*unknownAttemptError)):
 		return statusWithEvent(codes.FailedPrecondition, err.Error(), &pb.HoldEvent{Reason: string(ownership.UnknownAttempt)})
 	case errors.As(err, &refused):
 		return statusWithEvent(codes.FailedPrecondition, err.Error(), refused.event)
@@ -97,28 +96,20 @@ func statusWithEvent(code codes.Code, text string, event *pb.HoldEvent) error {
 var errPathsDenied = errors.New("a path can hold a secret, so only the user of the sidecar and root may see it; ask as one of them")
 
 func grpcCode(err error) codes.Code {
-	var malformedEffect *declared.InputError
-	var malformedKey *idempotency.InvalidError
-	var foreign *notAttemptOwnerError
-	var input *inputError
-	var badScope *scope.InvalidError
-	var unresolved *unresolvedError
-	var malformed *node.MalformedError
-	var conflict *node.CommandIDError
 	switch {
-	case errors.As(err, &conflict):
+	case errors.As(err, new(*node.CommandIDError)):
 		return codes.AlreadyExists
-	case errors.As(err, &input), errors.As(err, &badScope), errors.Is(err, ownership.ErrKey):
+	case errors.As(err, new(*inputError)), errors.As(err, new(*scope.InvalidError)), errors.Is(err, ownership.ErrKey):
 		return codes.InvalidArgument
-	case errors.As(err, &malformedEffect), errors.As(err, &malformedKey):
+	case errors.As(err, new(*declared.InputError)), errors.As(err, new(*idempotency.InvalidError)):
 		return codes.InvalidArgument
-	case errors.As(err, &foreign), errors.Is(err, errPathsDenied):
+	case errors.As(err, new(*notAttemptOwnerError)), errors.Is(err, errPathsDenied):
 		return codes.PermissionDenied
 	case errors.Is(err, node.ErrNoHold), errors.Is(err, declared.ErrNoEffect), errors.Is(err, once.ErrNoAttempt):
 		return codes.NotFound
-	case errors.As(err, &unresolved):
+	case errors.As(err, new(*unresolvedError)):
 		return codes.FailedPrecondition
-	case errors.As(err, &malformed):
+	case errors.As(err, new(*node.MalformedError)):
 		return codes.InvalidArgument
 	case errors.Is(err, keeper.ErrStopped), errors.Is(err, keeper.ErrUnreachable):
 		return codes.Unavailable

@@ -148,9 +148,8 @@ func (a *Attempts) Begin(ctx context.Context, req Request) (idempotency.Answer, 
 	begin := at.toBeginRequest()
 	begin.RetryFailed, begin.Lineage = req.RetryFailed, req.Lineage
 	answer, err := a.cfg.Authority.BeginKey(ctx, begin)
-	var malformed *node.MalformedError
 	switch {
-	case errors.As(err, &malformed), err == nil && answer.Code != idempotency.Begun:
+	case errors.As(err, new(*node.MalformedError)), err == nil && answer.Code != idempotency.Begun:
 		a.deleteAttempt(at)
 		return answer, err
 	case err == nil:

@@ -140,9 +140,8 @@ func (a *Attempts) Run(ctx context.Context) error {
 
 func (a *Attempts) deliverOutcome(ctx context.Context, at *attempt) {
 	answer, err := a.sendOutcome(tracing.Continue(ctx, at.trace), at)
-	var malformed *node.MalformedError
 	switch {
-	case errors.As(err, &malformed):
+	case errors.As(err, new(*node.MalformedError)):
 		answer = idempotency.Answer{Code: idempotency.Rejected, Reason: lease.InvalidRequest, Detail: err.Error()}
 	case err != nil: // ctx has ended
 		return

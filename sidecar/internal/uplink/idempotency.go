@@ -91,9 +91,8 @@ func (u *Uplink) sendKeyRequestWithRetry(ctx context.Context, r idempotency.Call
 		m := &pb.IdempotencyRequest{Session: c.session, Nonce: c.nonce, Name: wire.ToKey(r.Name), Digest: r.Digest.String()}
 		action(m)
 		answer, err := sendKeyRequest(ctx, c, m)
-		var malformed *node.MalformedError
 		switch {
-		case err == nil, errors.As(err, &malformed):
+		case err == nil, errors.As(err, new(*node.MalformedError)):
 			return answer, err
 		case ctx.Err() != nil:
 			return answer, fmt.Errorf("ask about a key: %w: %w", keeper.ErrUnreachable, ctx.Err())

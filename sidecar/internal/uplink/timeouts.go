@@ -164,8 +164,8 @@ const maxRetryAfter = 30 * time.Second
 // overloadBackoff returns the pause before the next attempt: what the replica asked for, plus up to
 // as much jitter, so that rejected nodes do not all retry together (FC-41).
 func overloadBackoff(err error, pause time.Duration) time.Duration {
-	var overload *overloadError
-	if !errors.As(err, &overload) || overload.retryAfter <= 0 {
+	overload, ok := errors.AsType[*overloadError](err)
+	if !ok || overload.retryAfter <= 0 {
 		return pause
 	}
 	asked := min(overload.retryAfter, maxRetryAfter)

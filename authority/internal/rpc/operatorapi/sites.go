@@ -270,7 +270,12 @@ func (s *SiteService) LearnAnswer(ctx context.Context, r *pb.ReadLetterRequest) 
 		return nil, err
 	}
 	got, err := s.Service.Learn(ctx, answer)
-	out := &pb.LearnAnswerResponse{From: answer.From, Counted: patternsToStrings(got.Counted), Ignored: patternsToStrings(got.Ignored), AskAgain: got.Behind || s.Service.HasRequestFor(answer.From)}
+	out := &pb.LearnAnswerResponse{
+		From:     answer.From,
+		Counted:  patternsToStrings(got.Counted),
+		Ignored:  patternsToStrings(got.Ignored),
+		AskAgain: got.Behind || s.Service.HasRequestFor(answer.From),
+	}
 	for _, pattern := range slices.Sorted(maps.Keys(got.Waits)) {
 		out.Waits = append(out.Waits, &pb.DomainWarning{Pattern: string(pattern), Text: got.Waits[pattern]})
 	}

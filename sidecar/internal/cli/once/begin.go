@@ -82,8 +82,7 @@ func (o *onceRun) beginOrWait(ctx context.Context, c *client.Client) (*client.Ex
 // mayBeRunningElsewhere reports whether another process executes the request, or may be doing so
 // after a data loss of the authority, or at another site.
 func mayBeRunningElsewhere(err error) bool {
-	var refused *client.RefusedError
-	if errors.As(err, &refused) && lease.Reasons()[lease.Reason(refused.Reason)].PausesKeys {
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok && lease.Reasons()[lease.Reason(refused.Reason)].PausesKeys {
 		return true
 	}
 	return errors.As(err, new(*client.RunningError))
@@ -114,16 +113,14 @@ func (o *onceRun) waitForOtherExecution(ctx context.Context, c *client.Client, r
 // toBeginExitError returns the exit code and the text for a request that this process does
 // not execute, and whose outcome it does not know.
 func toBeginExitError(socket string, err error) error {
-	var unknown *client.UnknownError
-	var conflict *client.ConflictError
 	var refused *client.RefusedError
 	code, text := cli.ExitUnreachable, wrap.DescribeUnreachable(socket, err)+"; the command was not started"
 	switch {
 	case mayBeRunningElsewhere(err):
 		code = cli.ExitWaitTimeout
-	case errors.As(err, &unknown), errors.As(err, &refused) && refused.Reason == string(idempotency.KeysUnseen):
+	case errors.As(err, new(*client.UnknownError)), errors.As(err, &refused) && refused.Reason == string(idempotency.KeysUnseen):
 		code = cli.ExitBlocked
-	case errors.As(err, &conflict):
+	case errors.As(err, new(*client.ConflictError)):
 		code, text = cli.ExitRefused, text+". Use the same --request if this is a retry, and another --key only for other work, such as the next version"
 	case errors.As(err, &refused):
 		code = cli.ExitRefused

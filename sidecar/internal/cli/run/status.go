@@ -120,7 +120,7 @@ func (r *reporter) reportRunning(g *supervise.Group) {
 	r.writeStatusOrWarn()
 	if r.flags.verbose {
 		r.app.Say("%s is owned %s; %s runs in %s", r.request, r.status.describeMode(), r.args[0],
-			cmp.Or(dir, "no cgroup ("+r.status.NoCgroup+"), and is kept together by its parent"))
+			cmp.Or(dir, "no cgroup ("+r.status.NoCgroup+"), and is held together by its parent"))
 	}
 }
 
@@ -160,9 +160,9 @@ func (r *reporter) writeStatusFile() error {
 // finishRefused maps the end of a request to its code.
 func (r *reporter) finishRefused(err error) error {
 	busy := findNamedHolder(err)
-	var refused *client.RefusedError
 	r.status.Cause = string(causeOf(err))
-	if errors.As(err, &refused) {
+	refused, isRefused := errors.AsType[*client.RefusedError](err)
+	if isRefused {
 		r.status.Request = refused.Request
 	}
 	if other, ok := errors.AsType[*client.OtherSiteError](err); ok {
@@ -176,13 +176,13 @@ func (r *reporter) finishRefused(err error) error {
 	case busy != nil:
 		r.status.Holder, r.status.Request = busy.Holder.Holder.String(), busy.Request
 		return r.finishWaitTimeout(err, busy.Scope)
-	case errors.As(err, &refused) && refused.Reason == string(ownership.WaitTimeout):
+	case isRefused && refused.Reason == string(ownership.WaitTimeout):
 		return r.finishWaitTimeout(err, cmp.Or(r.request.firstName(), r.request.String()))
-	case errors.As(err, &refused) && refused.Reason == string(ownership.Blocked):
+	case isRefused && refused.Reason == string(ownership.Blocked):
 		return r.finishWithStatus(cli.ExitBlocked, refused.Reason, formatRefusal(r.request, refused))
-	case errors.As(err, &refused) && refused.Reason == string(ownership.Superseded):
+	case isRefused && refused.Reason == string(ownership.Superseded):
 		return r.finishWithStatus(cli.ExitSuperseded, refused.Reason, formatRefusal(r.request, refused))
-	case errors.As(err, &refused):
+	case isRefused:
 		return r.finishWithStatus(cli.ExitRefused, refused.Reason, formatRefusal(r.request, refused))
 	case errors.Is(err, client.ErrUnreachable):
 		return r.finishWithStatus(cli.ExitUnreachable, "unreachable", fmt.Sprintf("%s was not granted: %s", r.request, wrap.DescribeUnreachable(r.app.Socket, err)))
@@ -201,7 +201,6 @@ func (r *reporter) finishWaitTimeout(err error, scope string) error {
 
 // finishNotStarted maps what happened between the grant and the start of the command to its code.
 func (r *reporter) finishNotStarted(choice fenceChoice, err error) error {
-	var lost *client.LostError
 	var superseded *client.SupersededError
 	var refused *confine.RefusedError
 	var bySidecar *client.RefusedError
@@ -212,7 +211,7 @@ func (r *reporter) finishNotStarted(choice fenceChoice, err error) error {
 		return r.finishRefused(err)
 	case errors.As(err, &refused):
 		return r.finishNotFenced(choice, refused)
-	case errors.As(err, &lost):
+	case errors.As(err, new(*client.LostError)):
 		return r.finishLost(err)
 	case errors.As(err, &superseded):
 		return r.finishSuperseded(superseded, "; the command was not started")

@@ -206,8 +206,7 @@ func (w *Watcher) terminateIfEndedEarly(why ownership.Reason, successor *lease.S
 
 // supersededError returns the error that names the newer holder, or nil if there is none.
 func supersededError(hold context.Context) *client.SupersededError {
-	var by *client.SupersededError
-	errors.As(context.Cause(hold), &by)
+	by, _ := errors.AsType[*client.SupersededError](context.Cause(hold))
 	return by
 }
 

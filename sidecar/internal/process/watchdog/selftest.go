@@ -76,8 +76,8 @@ func SelfTest(ctx context.Context, limit time.Duration) error {
 }
 
 func wasKilledBySIGKILL(err error) bool {
-	var end *exec.ExitError
-	return errors.As(err, &end) && end.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
+	end, ok := errors.AsType[*exec.ExitError](err)
+	return ok && end.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
 }
 
 // checkNoV1Freezer returns ErrFreezer if a freezer of cgroup version 1 may be used on the process with this

@@ -78,8 +78,7 @@ const lockTimeout = 3 * time.Second
 // IsDamaged reports whether err, of opening a file of the sidecar, is about what is in the
 // file. A lock, a missing permission and a full or broken disk are not.
 func IsDamaged(err error) bool {
-	var errno syscall.Errno
-	return !errors.Is(err, bbolterrors.ErrTimeout) && !errors.As(err, &errno)
+	return !errors.Is(err, bbolterrors.ErrTimeout) && !errors.As(err, new(syscall.Errno))
 }
 
 // Open opens or creates the cache. A damaged file is set aside and a fresh one begun, with
