@@ -140,7 +140,13 @@ func (s *pools) addPoolsToPlan(p *plan.Plan) error {
 		if of.size > policy.MaxCapacity {
 			return of.at.Errorf("the label %.60q has %d resources, must have at most %d", label, of.size, policy.MaxCapacity)
 		}
-		p.Pools = append(p.Pools, plan.Want{Type: "label", Parts: []plan.Value{plan.Literal(label)}, At: of.at, Setting: "resources with the label", Capacity: of.size})
+		p.Pools = append(p.Pools, plan.Want{
+			Type:     "label",
+			Parts:    []plan.Value{plan.Literal(label)},
+			At:       of.at,
+			Setting:  "resources with the label",
+			Capacity: of.size,
+		})
 	}
 	for _, r := range s.resources {
 		locked := slices.DeleteFunc(r.labels, func(label string) bool { return !s.byLabel[label].locked })
