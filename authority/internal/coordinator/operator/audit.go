@@ -113,7 +113,7 @@ func (c *Coordinator) findCoveringFreezes(ctx context.Context, f store.AuditFilt
 	const freeze = reservation.Freeze
 	actions := []string{auditaction.ReservationMade(freeze), auditaction.ReservationProlonged(freeze), auditaction.ReservationReleased(freeze)}
 	ofFreezes := store.AuditFilter{By: store.Operators, Actions: actions, Since: f.Since, Until: f.Until}
-	lines, err := c.core.AuditLog().Search(ctx, ofFreezes, nil, coordinator.MaxRows)
+	lines, err := c.core.AuditLog().Search(ctx, ofFreezes, nil, noLimit)
 	f.On = nil
 	return slices.DeleteFunc(lines, func(line store.AuditLine) bool {
 		isCoveringPattern := line.Scope != name && scope.Match(line.Scope, name)
