@@ -67,6 +67,9 @@ type Left struct {
 	// Holders has the first MaxNamedHolders of the present leases. HolderCount counts all.
 	Holders     []lease.Lease
 	HolderCount int
+
+	// View is the scope as it was read. It is never redacted, so no response may contain it.
+	View store.ScopeView
 }
 
 // Complete reports whether every node has reported all that it left.
@@ -76,7 +79,7 @@ func (l Left) Complete() bool {
 
 // Left reads what the former holders of a scope left behind.
 func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
-	l := Left{Record: view.Record, PolicyValues: c.ListPolicyValues(view.Record)}
+	l := Left{Record: view.Record, View: view, PolicyValues: c.ListPolicyValues(view.Record)}
 	if len(view.Leases) > 0 {
 		l.Holder = &view.Leases[0]
 		l.HolderCount = len(view.Leases)

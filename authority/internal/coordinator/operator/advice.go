@@ -322,7 +322,7 @@ func adviseClosed(x Explanation) advice {
 		out = repeatedAdvice(fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Record.Reason))
 	case step == StepResetByHand:
 		out = repeatedAdvice("The scope is blocked until it has been reset: " + x.Record.Reason + ".")
-	case x.reset() == nil:
+	case x.findReset() == nil:
 		out = repeatedAdvice(fmt.Sprintf("%s is blocked: %s.", x.Scope, x.Record.Reason))
 	}
 	out = out.appendPlain(a.Status...)
@@ -330,7 +330,7 @@ func adviseClosed(x Explanation) advice {
 	if awaitsHook && x.Holder == nil && !x.Manual {
 		out = out.appendPlain(describeResetHooks(x))
 	}
-	if open := lease.UnresolvedEffects(x.Closure.Calls); x.reset() == nil && len(open) > 1 { // the reason names only the first
+	if open := lease.UnresolvedEffects(x.Closure.Calls); x.findReset() == nil && len(open) > 1 { // the reason names only the first
 		out = out.appendPlain("These have an unknown outcome: " + describeDestinations(open) + ".")
 	}
 	if a.Task != "" {
@@ -354,7 +354,7 @@ func adviseCleaning(x Explanation) []string {
 	return append(out, "Wait for the reset hook: the scope is free if the hook succeeds, and quarantined if it fails.")
 }
 
-func (x Explanation) hasLostHost() bool { return x.reset() != nil && x.reset().hasLostHost }
+func (x Explanation) hasLostHost() bool { return x.findReset() != nil && x.findReset().hasLostHost }
 
 func describeResetHooks(x Explanation) string {
 	switch {

@@ -49,7 +49,7 @@ type Closure struct {
 
 	AllowsTimedBlocks bool // by its policy
 
-	WaitersByLabel []string // ids of the requests for any device that it could serve; see addWaitersByLabel
+	WaitersByLabel []string // ids of the requests for any device that it could serve; see describeWithWaiters
 
 	Verdict Verdict
 
@@ -175,7 +175,7 @@ func (c *Coordinator) Blocked(ctx context.Context, p access.Operator, on string,
 	if err != nil {
 		return none, err
 	}
-	rows, err := c.describeWithWaiters(ctx, records.Rows)
+	rows, err := c.describeWithWaiters(ctx, records.Rows, labelQueueCache{})
 	return page.Of[Closure]{Rows: rows, Next: records.Next, Total: records.Total}.Map(ViewOf(p).redactClosure), err
 }
 
@@ -225,12 +225,29 @@ func (c *Coordinator) Closures(ctx context.Context, closed []lease.Record) ([]Cl
 }
 
 // describeWithWaiters is Closures with WaitersByLabel.
-func (c *Coordinator) describeWithWaiters(ctx context.Context, closed []lease.Record) ([]Closure, error) {
+func (c *Coordinator) describeWithWaiters(ctx context.Context, closed []lease.Record, queues labelQueueCache) ([]Closure, error) {
 	out, err := c.Closures(ctx, closed)
 	if err != nil {
 		return nil, err
 	}
-	return out, c.addWaitersByLabel(ctx, out)
+	inv := c.core.Inventory()
+	rules := c.core.DeviceRules()
+	for i := range out {
+		d := inv.Find(out[i].Record.Scope)
+		if d == nil {
+			continue
+		}
+		waiters, err := queues.read(ctx, c.core, inv.QueueOf(d))
+		if err != nil {
+			return nil, err
+		}
+		for _, w := range waiters {
+			if rules.CouldServe(d, w) {
+				out[i].WaitersByLabel = append(out[i].WaitersByLabel, w.ID)
+			}
+		}
+	}
+	return out, nil
 }
 
 // judgeRecords is Closures without TurnedAway.

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
@@ -63,7 +62,7 @@ func (c *Coordinator) addDeviceFacts(ctx context.Context, set *ScopeSet, q scope
 		}
 	}
 	for queue, devices := range byQueue {
-		if err := errors.Join(c.addAliases(ctx, set, inv, queue, devices), c.addLabelQueue(ctx, inv, queue, devices)); err != nil {
+		if err := errors.Join(c.addAliases(ctx, set, inv, queue, devices), c.addLabelQueue(ctx, set, inv, queue, devices)); err != nil {
 			return fmt.Errorf("read the devices of %s: %w", queue.Tenant(), err)
 		}
 	}
@@ -81,7 +80,7 @@ func (c *Coordinator) addSilentNodes(ctx context.Context, set *ScopeSet, q scope
 	nodes := newLiveNodes(c.Facts(), sessions)
 	for s, d := range set.devices {
 		d.silentNodes = nodes.keepIfAllSilent(s.Tenant(), d.entry.Nodes)
-		if f := set.Of(s); f.reset() != nil || f.Policy.ResetHook != lease.NoResetHook {
+		if f := set.Of(s); f.findReset() != nil || f.Policy.ResetHook != lease.NoResetHook {
 			d.silentResetNodes = nodes.keepIfAllSilent(s.Tenant(), c.core.ListResetNodes(s))
 		}
 	}
@@ -119,8 +118,8 @@ func (c *Coordinator) addAliases(ctx context.Context, set *ScopeSet, inv *invent
 
 // addLabelQueue reads the requests for any device. If one of them asks for several, it reads all devices of the
 // tenant, because what is set aside for it depends on devices that the caller has not selected.
-func (c *Coordinator) addLabelQueue(ctx context.Context, inv *inventory.Inventory, queue scope.Scope, devices []*deviceFacts) error {
-	waiters, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scope: queue, Limit: coordinator.MostAhead})
+func (c *Coordinator) addLabelQueue(ctx context.Context, set *ScopeSet, inv *inventory.Inventory, queue scope.Scope, devices []*deviceFacts) error {
+	waiters, err := set.labelQueues.read(ctx, c.core, queue)
 	var line *inventory.Line
 	if slices.ContainsFunc(waiters, waitqueue.Waiter.AsksForSeveralDevices) {
 		line, err = c.cfg.Engine.ReadDeviceLine(ctx, inv, queue)

@@ -51,7 +51,7 @@ func (f *ScopeFacts) deriveFault() DeviceFault {
 		return DeviceFault{Scope: s, Cause: FaultNoNode, Nodes: f.device.silentNodes}
 	case len(f.device.silentResetNodes) > 0:
 		return DeviceFault{Scope: s, Cause: FaultNoNode, Nodes: f.device.silentResetNodes}
-	case f.Record.State == lease.Quarantined || f.reset().isFault():
+	case f.Record.State == lease.Quarantined || f.findReset().isFault():
 		return DeviceFault{Scope: s, Cause: FaultReset}
 	}
 	return DeviceFault{}
@@ -59,8 +59,8 @@ func (f *ScopeFacts) deriveFault() DeviceFault {
 
 // isOutOfService reports whether the status is more than the normal wait for a holder or a reset.
 func (f *ScopeFacts) isOutOfService(status ScopeStatus) bool {
-	if status == StatusResetting && f.reset() != nil {
-		return f.reset().Failures > 0 || len(f.device.silentResetNodes) > 0
+	if status == StatusResetting && f.findReset() != nil {
+		return f.findReset().Failures > 0 || len(f.device.silentResetNodes) > 0
 	}
 	return slices.Contains([]ScopeStatus{StatusQuarantined, StatusDrained, StatusFrozen, StatusBlocked}, status)
 }

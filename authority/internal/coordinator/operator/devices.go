@@ -189,43 +189,19 @@ func (q *DeviceQueue) addWaiter(view View, queue scope.Scope, w waitqueue.Waiter
 	}
 }
 
-// readLabelQueues returns the requests for any device, by the queues of the devices.
-func (c *Coordinator) readLabelQueues(ctx context.Context, inv *inventory.Inventory, devices []*inventory.Device) (map[scope.Scope][]waitqueue.Waiter, error) {
-	out := map[scope.Scope][]waitqueue.Waiter{}
-	for _, d := range devices {
-		queue := inv.QueueOf(d)
-		if _, isRead := out[queue]; isRead {
-			continue
-		}
-		waiters, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scope: queue, Limit: coordinator.MostAhead})
-		if err != nil {
-			return nil, fmt.Errorf("read the queue %s: %w", queue, err)
-		}
-		out[queue] = waiters
-	}
-	return out, nil
-}
+// labelQueueCache has the requests for any device, by their queue, so that a view reads each queue once.
+type labelQueueCache map[scope.Scope][]waitqueue.Waiter
 
-// addWaitersByLabel adds the requests for any device that wait for the closed ones.
-func (c *Coordinator) addWaitersByLabel(ctx context.Context, closures []Closure) error {
-	inv := c.core.Inventory()
-	var devices []*inventory.Device
-	var ofDevices []*Closure
-	for i := range closures {
-		if d := inv.Find(closures[i].Record.Scope); d != nil {
-			devices, ofDevices = append(devices, d), append(ofDevices, &closures[i])
-		}
+func (cache labelQueueCache) read(ctx context.Context, core *coordinator.Core, queue scope.Scope) ([]waitqueue.Waiter, error) {
+	if waiters, isRead := cache[queue]; isRead {
+		return waiters, nil
 	}
-	queues, err := c.readLabelQueues(ctx, inv, devices)
-	rules := c.core.DeviceRules()
-	for i, d := range devices {
-		for _, w := range queues[inv.QueueOf(d)] {
-			if rules.CouldServe(d, w) {
-				ofDevices[i].WaitersByLabel = append(ofDevices[i].WaitersByLabel, w.ID)
-			}
-		}
+	waiters, err := core.Config().Store.Waiters(ctx, store.WaiterFilter{Scope: queue, Limit: coordinator.MostAhead})
+	if err != nil {
+		return nil, fmt.Errorf("read the queue %s: %w", queue, err)
 	}
-	return err
+	cache[queue] = waiters
+	return waiters, nil
 }
 
 // adviseLabelQueue names the first request that waits for a device by its labels.

@@ -58,8 +58,8 @@ func (f *ScopeFacts) mainLease() *lease.Lease {
 	return &f.Held[max(at, 0)]
 }
 
-// reset returns nil unless the scope is blocked until a reset.
-func (f *ScopeFacts) reset() *Reset {
+// findReset returns nil unless the scope is blocked until a reset.
+func (f *ScopeFacts) findReset() *Reset {
 	if f.Closure == nil {
 		return nil
 	}

@@ -41,20 +41,22 @@ func (c *Closure) toObstacle() *forecast.Obstacle {
 
 // ScopeForecast returns the forecast of a scope that the user reads.
 func (c *Coordinator) ScopeForecast(ctx context.Context, p access.Operator, s scope.Scope) (forecast.Scope, error) {
-	if _, err := c.loadReadableScope(ctx, p, s.String()); err != nil {
+	view, err := c.loadReadableScope(ctx, p, s.String())
+	if err != nil {
 		return forecast.Scope{}, err
 	}
-	return c.readForecast(ctx, s, maxForecastJobs)
+	q := queryOneScope(s, maxForecastJobs)
+	q.view = &view
+	return c.readForecast(ctx, q)
 }
 
-func (c *Coordinator) readForecast(ctx context.Context, s scope.Scope, maxWaiters int) (forecast.Scope, error) {
-	q := queryOneScope(s, maxWaiters)
+func (c *Coordinator) readForecast(ctx context.Context, q scopeQuery) (forecast.Scope, error) {
 	q.isForecastOnly = true
 	set, err := c.readScopeForForecast(ctx, q)
 	if err != nil {
 		return forecast.Scope{}, err
 	}
-	f := set.Of(s)
+	f := set.Of(q.scopes[0])
 	return f.ComputeForecast(), nil
 }
 
@@ -111,7 +113,7 @@ func (j *JobForecast) Describe() []string {
 func (c *Coordinator) forecastJob(ctx context.Context, w waitqueue.Waiter, scopes []scope.Scope, maxWaiters int) (*JobForecast, error) {
 	parts := make([]forecast.Job, len(scopes))
 	for i, s := range scopes {
-		of, err := c.readForecast(ctx, s, maxWaiters)
+		of, err := c.readForecast(ctx, queryOneScope(s, maxWaiters))
 		if err != nil {
 			return nil, err
 		}

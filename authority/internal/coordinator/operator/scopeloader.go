@@ -38,6 +38,8 @@ type ScopeSet struct {
 	devices map[scope.Scope]*deviceFacts
 	latest  map[scope.Scope][]lease.Lease
 	effects []lease.Evidence
+
+	labelQueues labelQueueCache
 }
 
 // Of returns the facts of a scope. It reads no store.
@@ -67,6 +69,10 @@ type scopeQuery struct {
 	calls  []lease.Evidence // with isLive: all open effects
 	// isForecastOnly leaves out what only the status of a device needs.
 	isForecastOnly bool
+
+	// What the caller already has of a single scope. The loader reads what is nil.
+	view    *store.ScopeView
+	closure *Closure
 }
 
 func queryOneScope(s scope.Scope, maxWaiters int) scopeQuery {
@@ -89,7 +95,7 @@ func (c *Coordinator) readScopes(ctx context.Context, q scopeQuery) (*ScopeSet, 
 	if err != nil {
 		return nil, err
 	}
-	set := &ScopeSet{core: c.core, rules: c.Facts(), pause: c.cfg.Engine.History().Pause, effects: q.calls}
+	set := &ScopeSet{core: c.core, rules: c.Facts(), pause: c.cfg.Engine.History().Pause, effects: q.calls, labelQueues: labelQueueCache{}}
 	rows.Reservations, err = c.cfg.Store.ListReservations(ctx, store.ReservationFilter{Scopes: q.of, AsOf: set.rules.Earliest()})
 	if err != nil {
 		return nil, err
@@ -108,13 +114,16 @@ func (c *Coordinator) readScopes(ctx context.Context, q scopeQuery) (*ScopeSet, 
 	return set, c.addDeviceFacts(ctx, set, q)
 }
 
-// ReadStatus returns the status of one scope. It checks no rights.
-func (c *Coordinator) ReadStatus(ctx context.Context, s scope.Scope) (ScopeStatus, error) {
-	set, err := c.readScopes(ctx, queryOneScope(s, coordinator.MostAhead))
+// ReadStatus returns the status of the scope of left. closure is the result of JudgeEvidence. It checks no rights.
+func (c *Coordinator) ReadStatus(ctx context.Context, left coordinator.Left, closure *Closure) (ScopeStatus, error) {
+	q := queryOneScope(left.Record.Scope, coordinator.MostAhead)
+	q.view = &left.View
+	q.closure = closure
+	set, err := c.readScopes(ctx, q)
 	if err != nil {
 		return "", err
 	}
-	f := set.Of(s)
+	f := set.Of(left.Record.Scope)
 	status, _ := f.DeriveStatus()
 	return status, nil
 }
@@ -122,8 +131,10 @@ func (c *Coordinator) ReadStatus(ctx context.Context, s scope.Scope) (ScopeStatu
 // readRowsOfOne reads no row of another scope, because each waiting job can ask for it.
 func (c *Coordinator) readRowsOfOne(ctx context.Context, q scopeQuery) (rows store.Survey, err error) {
 	s := q.scopes[0]
-	view, err := c.core.Scope(ctx, s)
-	if err != nil {
+	var view store.ScopeView
+	if q.view != nil {
+		view = *q.view
+	} else if view, err = c.core.Scope(ctx, s); err != nil {
 		return rows, err
 	}
 	rows.Scopes = []lease.Record{view.Record}
@@ -194,14 +205,17 @@ func (c *Coordinator) addEndedSessions(ctx context.Context, set *ScopeSet) error
 	return nil
 }
 
-func (c *Coordinator) addClosures(ctx context.Context, set *ScopeSet, q scopeQuery) error {
+func (c *Coordinator) addClosures(ctx context.Context, set *ScopeSet, q scopeQuery) (err error) {
 	closed := slices.DeleteFunc(slices.Clone(set.Rows.Scopes), func(r lease.Record) bool { return !isClosed(r) })
-	judge := c.judgeRecords
-	if q.isLive {
-		closed = c.selectUrgent(closed, set.effects)
-		judge = c.describeWithWaiters
+	var closures []Closure
+	switch {
+	case q.closure != nil:
+		closures = []Closure{*q.closure}
+	case q.isLive:
+		closures, err = c.describeWithWaiters(ctx, c.selectUrgent(closed, set.effects), set.labelQueues)
+	default:
+		closures, err = c.judgeRecords(ctx, closed)
 	}
-	closures, err := judge(ctx, closed)
 	for i := range closures {
 		set.Closures[closures[i].Record.Scope] = &closures[i]
 	}

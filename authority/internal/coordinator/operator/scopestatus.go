@@ -44,8 +44,8 @@ func (f *ScopeFacts) DeriveStatus() (status ScopeStatus, reason string) {
 		return StatusElsewhere, elsewhere.Detail
 	case f.Record.State == lease.Quarantined:
 		return StatusQuarantined, f.Record.Reason
-	case drain != nil && f.reset() != nil && f.reset().IsStopped:
-		return StatusDrained, drain.String() + "; " + f.reset().String()
+	case drain != nil && f.findReset() != nil && f.findReset().IsStopped:
+		return StatusDrained, drain.String() + "; " + f.findReset().String()
 	case drain != nil:
 		return StatusDrained, drain.String()
 	case freeze != nil:
@@ -73,7 +73,7 @@ func (f *ScopeFacts) findHookNode() string {
 }
 
 func (f *ScopeFacts) deriveBlockedStatus() (ScopeStatus, string) {
-	switch r := f.reset(); {
+	switch r := f.findReset(); {
 	case r != nil && r.IsFailing:
 		return StatusBlocked, r.String() + f.device.describeSilentResetNodes()
 	case r != nil && r.IsAutomatic:

@@ -69,7 +69,9 @@ func (c *Coordinator) readSituation(ctx context.Context, p access.Operator, text
 		return s, err
 	}
 	s.Scope = stored.Record.Scope
-	set, err := c.readScopeForForecast(ctx, queryOneScope(s.Scope, coordinator.MostAhead))
+	q := queryOneScope(s.Scope, coordinator.MostAhead)
+	q.view = &stored
+	set, err := c.readScopeForForecast(ctx, q)
 	if err != nil {
 		return s, err
 	}

@@ -99,7 +99,7 @@ func ReadEvidence(ctx context.Context, c *nodes.Coordinator, judge *operator.Coo
 	if closure != nil && !closure.Last.Unsettled { // only operators see the history of a scope
 		closure.Last = lease.Lease{}
 	}
-	status, err := judge.ReadStatus(ctx, left.Record.Scope)
+	status, err := judge.ReadStatus(ctx, left, closure)
 	if err != nil {
 		return nil, err
 	}
