@@ -1,10 +1,14 @@
 package dashboard
 
 import (
+	"net/url"
 	"testing"
 	"time"
 
+	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/store"
 )
 
 func TestParsePeriodEnd_ReadsBothEndsTogether(t *testing.T) {
@@ -23,4 +27,21 @@ func TestParsePeriodEnd_ReadsBothEndsTogether(t *testing.T) {
 		require.NoError(t, err, c)
 		require.Equal(t, c.want, got.Format(time.DateTime), c)
 	}
+}
+
+func TestSubmitReservation_CountsFromThePreview(t *testing.T) {
+	t.Parallel()
+	b := startForecastBench(t, 1)
+	form := url.Values{"on": {benchScope}, "for": {"2h"}, "command": {ulid.Make().String()}}
+	previewed := b.newRequest("/reserve?" + form.Encode()).previewPeriod("for")
+
+	b.advance(time.Minute)
+	form.Set("shown-at", previewed.At.Format(time.RFC3339Nano))
+	_, err := b.dashboard.submitReservation(b.newRequest("/reserve?" + form.Encode()))
+	require.NoError(t, err)
+
+	stored, err := b.store.ListReservations(t.Context(), store.ReservationFilter{On: benchScope, Limit: 1})
+	require.NoError(t, err)
+	require.Len(t, stored, 1)
+	require.WithinDuration(t, previewed.Until, stored[0].ExpiresAt, 0)
 }

@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -62,8 +61,7 @@ func TestChromiumStoresThePreviewedReservation(t *testing.T) {
 	b.runStep("click", "Preview")
 	b.checkPage("reserve-preview", "It is for developer. Units: 1.")
 	end := regexp.MustCompile(`Until\s+(.* UTC)`).FindStringSubmatch(b.readPage())[1]
-	previewedAt := time.Now()
-	require.Eventually(t, func() bool { return time.Since(previewedAt) > time.Second }, waitTimeout, often, "2h is another time now")
+	require.Contains(t, b.runStep("run", `document.querySelector("[name=shown-at]").value`), "Z", "2h counts from this time")
 
 	b.runStep("sendForm", "Reserve it") // the first of two clicks
 	b.runStep("click", "Reserve it")
