@@ -16,13 +16,7 @@ type searchedRow struct {
 	isDelegation condition
 }
 
-// MatchesText is store.Search.MatchesText for a query that this package does not write. The condition marks
-// each argument with a question mark. The text must not be empty.
-func (d Dialect) MatchesText(text string, columns ...string) (condition string, args []any) {
-	c := d.matchesText(text, columns...)
-	return c.text, c.args
-}
-
+// matchesText is store.Search.MatchesText.
 func (d Dialect) matchesText(text string, columns ...string) condition {
 	never := sqlCondition(`false`)
 	return d.matchesSearch(text, searchedRow{texts: columns, isShared: never, isDelegation: never})
