@@ -61,6 +61,9 @@ type record struct {
 // Refuse records an effect that does not begin: in the log, in the metrics and, if its hold is
 // known, in the journal. A flood of requests without a valid hold is only counted.
 func (x Effects) Refuse(e effect.Effect, why *gate.Refusal) {
+	if e.IsCommand() { // it has run already, so it must not appear as a write that was not sent
+		return
+	}
 	count := x.countRefusal(e, why)
 	isEndedFlood := why.HoldEnded && !count.isLogged
 	var span tracing.Span

@@ -194,6 +194,20 @@ func TestBegin_AKilledCommandDoesNotCountAsFenced(t *testing.T) {
 	require.EqualValues(t, 1, admitted)
 }
 
+func TestBegin_AKilledCommandOfASupersededHoldIsNoRejectedWrite(t *testing.T) {
+	t.Parallel()
+	b := setup(t, nil)
+	b.publish(func(term *ownership.Term) { term.SupersededBy = "run:next" })
+	_, err := b.effects.Begin(t.Context(), declared.Declaration{Hold: b.hold.Term.Key, Provider: effect.CommandProvider, Operation: "sh"})
+	refused(t, err, gate.CodeSuperseded)
+	const refusals = "forgeyard_sidecar_refused_calls_total superseded"
+	require.Zero(t, b.counted()[refusals])
+
+	_, err = b.effects.Begin(t.Context(), b.push("", effect.Idempotent))
+	refused(t, err, gate.CodeSuperseded)
+	require.EqualValues(t, 1, b.counted()[refusals])
+}
+
 func TestI7_WhatSucceededUnderAKeyStands(t *testing.T) {
 	t.Parallel()
 	b := setup(t, nil)
