@@ -38,7 +38,11 @@ func adviseOrdinal(x Explanation) []string {
 		return nil
 	}
 	rule := fmt.Sprintf("The highest successful ordinal is %d. Runs with a lower ordinal are refused.", x.Record.Ordinal)
-	if highest > x.Record.Ordinal {
+	switch {
+	case highest == x.Record.Ordinal:
+	case x.LastSuccess != nil && x.LastSuccess.Ordinal == highest:
+		rule = fmt.Sprintf("Ordinal %d was released without --succeeded, so it counts only as started. Runs with a lower ordinal are refused.", highest)
+	default:
 		rule = fmt.Sprintf("Ordinal %d has started and has not succeeded, so it may be partly deployed. Runs with a lower ordinal are refused.", highest)
 	}
 	rule += " A run with --operation rollback is not."
