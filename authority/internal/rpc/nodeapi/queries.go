@@ -96,12 +96,12 @@ func ReadEvidence(ctx context.Context, c *nodes.Coordinator, judge *operator.Coo
 	if err != nil {
 		return nil, err
 	}
-	if closure != nil && !closure.Last.Unsettled { // only operators see the history of a scope
-		closure.Last = lease.Lease{}
-	}
 	status, err := judge.ReadStatus(ctx, left, closure)
 	if err != nil {
 		return nil, err
+	}
+	if closure != nil && !closure.Last.Unsettled { // only operators see the history of a scope
+		closure.Last = lease.Lease{}
 	}
 	work, err := judge.ReadLastWorkForNode(ctx, caller.Node, caller.Tenants, left.Record)
 	if err != nil {
