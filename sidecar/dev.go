@@ -87,16 +87,3 @@ func defaultDevNodeName(dir string) string {
 	}
 	return host
 }
-
-// FirstCommand returns a shell script that shows the first provider at work inside
-// `forgeyard run`.
-func (c Config) FirstCommand() string {
-	if len(c.Providers) == 0 || strings.HasPrefix(c.Providers[0].URL, "connect://") { // that has no variable of its own
-		return `echo "epoch $FORGEYARD_EPOCH"`
-	}
-	p := c.Providers[0]
-	if p.isRaw() {
-		return `echo "$FORGEYARD_ADDR_` + defaultpath.Variable(p.Name) + `"`
-	}
-	return `curl --fail-with-body -X PUT -d v41 "$FORGEYARD_URL_` + defaultpath.Variable(p.Name) + `/prod"`
-}

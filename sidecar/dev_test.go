@@ -47,9 +47,6 @@ func TestDevMakesAWholeConfiguration(t *testing.T) {
 	require.NoError(t, cfg.Validate())
 	require.Equal(t, filepath.Join(dir, "sidecar"), cfg.DataDir)
 	require.Equal(t, defaultpath.DevSocket(dir), cfg.Socket())
-	require.Equal(t, `curl --fail-with-body -X PUT -d v41 "$FORGEYARD_URL_PLANS/prod"`, cfg.FirstCommand())
-	cfg.Providers = cfg.Providers[1:]
-	require.Equal(t, `echo "$FORGEYARD_ADDR_DB"`, cfg.FirstCommand())
 }
 
 func TestDevSaysWhichDirectoryIsTooLong(t *testing.T) {

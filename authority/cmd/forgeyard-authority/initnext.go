@@ -97,7 +97,7 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 		fmt.Fprintf(out, "  %s%s\n", defaultpath.CommandLine(words...), note)
 	}
 	fmt.Fprint(out, "\nNext:\n")
-	addUser := []string{"forgeyard-authority", "add-user", "NAME", "--role", "read,force_release", "--tenant", "acme"}
+	addUser := []string{"forgeyard-authority", "add-user", "NAME", "--role", "read,force_release,reservation.manage", "--tenant", "acme"}
 	addUser = append(addUser, configFlag(made)...)
 	fmt.Fprintf(out, "  %s   # for each operator\n", defaultpath.CommandLine(addUser...))
 	if made.StoreURL != "" {
@@ -121,5 +121,5 @@ func printSidecarSteps(out io.Writer, dir string) {
 		fmt.Fprintf(out, "  forgeyard token create --tenant acme | %s %s   # or a sidecar here, without systemd\n",
 			defaultpath.CommandLine("forgeyard-sidecar", "init", "--dir", dir), defaultpath.CatchAllFlag)
 	}
-	fmt.Fprintf(out, "\nThen fence a script on the runner:\n  forgeyard run %s\n", defaultpath.CommandLine(defaultpath.TeamRunArguments("acme")...))
+	fmt.Fprintf(out, "\nThen fence a script on the runner:\n  forgeyard run %s\n", defaultpath.CommandLine(defaultpath.FirstRunArguments("acme")...))
 }

@@ -13,7 +13,7 @@ import (
 // The commands that the dev programs print.
 const (
 	printedSidecar = `forgeyard-sidecar dev --provider all='connect://*'`
-	printedRun     = `forgeyard run --confine --scope acme/environment:prod -- ./deploy.sh`
+	printedRun     = `forgeyard run --confine --scope acme/environment:prod --wait 30m -- ./deploy.sh`
 )
 
 // Three commands that need no user namespace. The service of a test has another port, since

@@ -71,7 +71,7 @@ func followTutorial(t *testing.T, run string) {
 
 func TestTheFirstPages_TeachOneRun(t *testing.T) {
 	t.Parallel()
-	arguments := defaultpath.CommandLine(defaultpath.TeamRunArguments("acme")...)
+	arguments := defaultpath.CommandLine(defaultpath.FirstRunArguments("acme")...)
 	// The README has the flag in its one run without root, and in the sentence that says why. The tutorial has only that sentence.
 	for name, mentions := range map[string]int{"README.md": 2, "docs/tutorial.md": 1, "docs/team.md": 0} {
 		t.Run(name, func(t *testing.T) {

@@ -30,7 +30,7 @@ func TestDev_OrdinaryUserFencesAScriptWithTwoCommands(t *testing.T) {
 		require.True(t, greeting.Scan(), "it prints the next command")
 	}
 	next := strings.TrimSpace(greeting.Text())
-	require.Equal(t, confinedJobWithoutWait, next)
+	require.Equal(t, strings.Replace(confinedJobWithoutWait, " -- ", " --wait 30m -- ", 1), next)
 
 	require.Contains(t, kim.runScript(next), "deployed from laptop")
 	require.Regexp(t, `web1\.example\.com:22 +succeeded`, kim.runScript("forgeyard effects"))

@@ -56,16 +56,11 @@ const MaxSocketPath = 100
 func DevSocket(dir string) string { return filepath.Join(dir, "sidecar", "sidecar.sock") }
 
 // WhyConfine explains a printed command that has --confine.
-const WhyConfine = "This run has --confine, because the default fence needs a helper program that only root can set up."
+const WhyConfine = "This run has --confine, because without root the default fence needs a helper program that root installs."
 
-// FirstRunArguments returns the arguments of the `forgeyard run` that the dev commands print.
-func FirstRunArguments(tenant string) []string {
-	return []string{"--confine", "--scope", tenant + "/environment:prod", "--", "./deploy.sh"}
-}
-
-// TeamRunArguments returns the arguments of the `forgeyard run` that both init commands print.
+// FirstRunArguments returns the arguments of the `forgeyard run` that the dev and init commands print.
 // The manual teaches the same ones.
-func TeamRunArguments(tenant string) []string {
+func FirstRunArguments(tenant string) []string {
 	return []string{"--scope", tenant + "/environment:prod", "--wait", "30m", "--", "./deploy.sh"}
 }
 

@@ -27,7 +27,7 @@ in the directory of the authority, so deleting that directory resets both.
 
 On a terminal, it logs only warnings and errors, unless you give --log.level.`
 
-const providerFlagHelp = "service whose requests are fenced, as `NAME=URL`; can be repeated. all='connect://*' fences every connection of a confined job"
+const providerFlagHelp = "service whose requests are fenced, as `NAME=URL`; can be repeated. all='connect://*' stands for every host that a job reaches"
 
 func newDevCommand(environ []string) *cobra.Command {
 	var o sidecar.DevOptions
@@ -136,9 +136,9 @@ func (d *devSidecar) addDataDirAdvice(err error) error {
 // script could reach nothing, so that run only shows its lease.
 func firstRunArguments(cfg sidecar.Config, tenant string) []string {
 	if len(cfg.Providers) == 0 {
-		return []string{"--scope", tenant + "/environment:prod", "--", "sh", "-c", cfg.FirstCommand()}
+		return []string{"--scope", tenant + "/environment:prod", "--", "sh", "-c", `echo "epoch $FORGEYARD_EPOCH"`}
 	}
-	return defaultpath.FirstRunArguments(tenant)
+	return append([]string{"--confine"}, defaultpath.FirstRunArguments(tenant)...)
 }
 
 // printNextSteps is the only output on standard output: `forgeyard dev` takes it for the signal that the sidecar serves.

@@ -252,7 +252,7 @@ func (o initOptions) printFirstRun(out io.Writer, want setup.Options, tenants []
 	if len(tenants) > 0 {
 		tenant = tenants[0]
 	}
-	run = append(run, defaultpath.TeamRunArguments(tenant)...)
+	run = append(run, defaultpath.FirstRunArguments(tenant)...)
 	who := ""
 	if want.Dir == packagedDir {
 		who = ", as " + cmp.Or(o.user, "root")

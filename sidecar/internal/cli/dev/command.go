@@ -22,8 +22,8 @@ import (
 )
 
 const long = `Run an authority and a sidecar on this machine, without root or a configuration file.
-The tenant is acme. The sidecar has the provider all='connect://*', which fences the
-connections of a job under ` + "`forgeyard run --confine`" + `.
+The tenant is acme. The sidecar has the provider all='connect://*', which stands
+for every host that a job reaches.
 
 Records, ports and the dashboard's token are kept across restarts, in forgeyard/dev
 under $XDG_STATE_HOME or ~/.local/state. To start afresh, stop the command and delete
@@ -193,6 +193,7 @@ func (s *stack) formatGreeting(authority defaultpath.DevAuthority) string {
 	if !findsSidecar {
 		run = append(run, "--socket", socket)
 	}
+	run = append(run, "--confine")
 	run = append(run, defaultpath.FirstRunArguments(defaultpath.DevTenant)...)
 
 	var b strings.Builder
