@@ -1,7 +1,8 @@
 version: v2
 clean: false
 plugins:
-  - local: ["go", "run", "-modfile=../deploy/tools/go.mod", "google.golang.org/protobuf/cmd/protoc-gen-go"]
+  # From the main module, so that it has the version of its library.
+  - local: ["go", "run", "google.golang.org/protobuf/cmd/protoc-gen-go"]
     out: .
     opt: paths=source_relative
   - local: ["go", "run", "-modfile=../deploy/tools/go.mod", "google.golang.org/grpc/cmd/protoc-gen-go-grpc"]
