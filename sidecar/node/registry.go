@@ -235,6 +235,8 @@ type EndedTerm struct {
 	Successor *lease.Summary   `json:"successor,omitempty"`
 	Labels    device.Labels    `json:"labels,omitempty"`
 	Shared    bool             `json:"shared,omitempty"`
+
+	BlockNotice string `json:"block_notice,omitempty"`
 }
 
 func toEndedTerm(t ownership.Term) EndedTerm {
@@ -252,6 +254,8 @@ func toEndedTerm(t ownership.Term) EndedTerm {
 		Successor: t.Successor,
 		Labels:    t.Grant.Labels,
 		Shared:    t.Grant.Shared,
+
+		BlockNotice: t.BlockNotice,
 	}
 }
 
@@ -271,6 +275,8 @@ func (t EndedTerm) toTerm(uid uint32) ownership.Term {
 		Cause:     t.Cause,
 		Successor: t.Successor,
 		Grant:     ownership.Grant{Labels: t.Labels, Shared: t.Shared},
+
+		BlockNotice: t.BlockNotice,
 	}
 }
 
