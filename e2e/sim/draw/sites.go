@@ -45,7 +45,7 @@ func Sites(seed uint64) story.Story {
 		}
 	}
 	a.drawJobFeatures()
-	a.drawFeature("calm handover", 25, func() { a.handoverDuringJob(settled) }) // a fault excuses a deadlock
+	a.drawFeature("calm handover", 25, a.drawCalmHandover)
 	a.drawFeature("lowered ordinals", 25, func() { a.drawMistypedOrdinal("acme/environment:*") })
 	a.drawFeature("copied block", 20, a.blockBeforeTakeover)
 	a.drawFeature("paused machines", 25, a.pauseGuests)
@@ -316,6 +316,20 @@ func (a *siteGenerator) handoverDuringJob(at time.Duration) {
 	if a.OneIn(3) {
 		a.drawKeyedJobs(holder)
 	}
+}
+
+// drawCalmHandover is the case of handoverDuringJob that can deadlock. It comes first, because a fault excuses a deadlock.
+func (a *siteGenerator) drawCalmHandover() {
+	scopes := someOf(a.generator, 2, a.scopes[:2]) // they have a domain in common
+	holder := a.extraJob(settled, scopes[0].Name)
+	holder.Calls, holder.Each = 2, 3*time.Second
+	a.addJob(holder)
+	a.addLine(holder.at+time.Second, story.Handover{Domain: "acme/environment:*"})
+	nested := a.nestedJob(holder, scopes[1].Name)
+	nested.at = holder.at + 4*time.Second
+	nested.Awaited = true
+	nested.Wait = 2 * time.Minute
+	a.addJob(nested)
 }
 
 func (a *siteGenerator) drawRestore(at time.Duration) {
