@@ -21,7 +21,7 @@ func TestOwnDeviceTestsGetTheBoardResetAndAlone(t *testing.T) {
 	const listApps = ` sh -c 'echo paused; cat; apps=$(demo device shell:apps) && echo "apps: $apps."'`
 
 	first := p.startScript(0, "device-test board-1 shop"+listApps).waitForText("paused")
-	second := p.startScript(1, "device-test board-1 cart"+listApps).waitUntilQueued()
+	second := p.startScript(1, "device-test board-1 cart"+listApps, lockOnly).waitUntilQueued()
 	require.Contains(t, first.requireExit(0), "apps: shop.")
 
 	// The second job loses the board with its app on it, and cannot reach it any more.

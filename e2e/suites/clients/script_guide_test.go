@@ -13,6 +13,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/unit"
+	"github.com/forgeyard/concurrency/shared/testkit/exectest"
 )
 
 const (
@@ -81,6 +83,9 @@ func TestTheScriptGuideWorksAsPrinted(t *testing.T) {
 	repository, err := filepath.Abs("../../..")
 	require.NoError(t, err)
 	m.runShell(joinLines("REPOSITORY='"+repository+"'", installPackages))
+	for _, name := range []string{unit.Authority, unit.Sidecar} {
+		exectest.Write(t, "/usr/local/bin/as-"+name, []byte(unit.FormatScript(t, name)))
+	}
 	m.setenv("PATH=" + os.Getenv("PATH") + ":/usr/sbin")
 	t.Cleanup(func() {
 		out, err := exec.Command("sh", "-c", "/usr/local/bin/systemctl stop forgeyard-sidecar; /usr/local/bin/systemctl stop forgeyard-authority").CombinedOutput()

@@ -83,7 +83,9 @@ print(flush=True); print(s.accept()[1][0])'`
 			script: `head -c 5000000 /dev/zero | nc -lN 9020 & until ss -Hltn | grep -q :9020; do :; done; ssh web1 'nc -d 192.0.2.1 9020 | wc -c'; wait`},
 		{name: "port of a server that has ended", script: start + `ss -Hltn | grep -c :9000; kill $!; wait; dial 127.0.0.1 9000`, want: "^1\nECONNREFUSED"},
 		{name: "end of the job's own server by its port", want: "ended",
-			script: start + `[ "$(lsof -t -i tcp:9000 -s tcp:listen)" = $! ] && fuser -s -k -TERM 9000/tcp; wait; echo ended`},
+			// fuser warns of each process that it may not read, and those of other tests come and go.
+			script: start + `[ "$(lsof -t -i tcp:9000 -s tcp:listen)" = $! ] && fuser -s -k -TERM 9000/tcp 2>&1 | grep -v '^Cannot stat file'
+				wait; echo ended`},
 	}
 }
 
