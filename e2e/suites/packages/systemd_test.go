@@ -85,7 +85,7 @@ func startLab(t *testing.T, initFlags string) container {
 
 // twoJobs is a script whose second job gets the device only after a successful reset.
 func twoJobs(device string) string {
-	job := "runuser -u ci -- forgeyard run --scope acme/device:" + device + " --wait 3m -- true\n"
+	job := "runuser -u ci -- env -C /home/ci forgeyard run --scope acme/device:" + device + " --wait 3m -- true\n"
 	return job + job
 }
 
